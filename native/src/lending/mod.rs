@@ -373,7 +373,7 @@ fn admit(shard: &Shard, id: LoanId, request: &Request, batch: &Batch) -> Option<
     let is_patient = i64::from(request.timeout_ms) >= 2 * loan.spec.limits.stall_ms;
     let is_taken = (request.acks != -1 || leader.takes_acks_all)
         && (request.acks == 0 || is_patient)
-        && loan.may_append(&batch.header, batch.place.len(), false);
+        && loan.may_append(&batch.header, batch.place.len(), false, shard.now_ms);
     is_taken.then_some(Offsets {
         base: loan.spec.next_offset,
         log_start: leader.start_offset,

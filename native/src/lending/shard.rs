@@ -145,7 +145,7 @@ impl Shard {
         let now_ms = self.now_ms;
         self.change(id, |loan| {
             let is_leader = matches!(loan.spec.role, Role::Leader(_));
-            (is_leader && loan.may_append(&header, data.len(), is_checked))
+            (is_leader && loan.may_append(&header, data.len(), is_checked, now_ms))
                 .then(|| (loan.append(header, data, now_ms), loan.spec.last_index))
         })?
     }

@@ -79,6 +79,10 @@ pub struct Segment {
     pub size: u64,
     pub allocated: u64,
     pub first_timestamp: i64,
+    /// By how much a timestamp in the segment may exceed `first_timestamp`.
+    pub span_ms: i64,
+    /// How long after the start of the loan the segment still takes records.
+    pub remaining_ms: i64,
     pub index: IndexTail,
     /// The segment's name in the append journal, or None if each write syncs the segment.
     pub journal_name: Option<Bytes>,
@@ -87,7 +91,6 @@ pub struct Segment {
 #[derive(Clone, Copy)]
 pub struct Limits {
     pub segment_bytes: u64,
-    pub segment_ms: i64,
     pub preallocate_bytes: u64,
     /// Direct I/O writes whole blocks of this size.
     pub block_bytes: u64,

@@ -85,6 +85,8 @@ pub fn make_spec(role: Role) -> LoanSpec {
             size: 1_000,
             allocated: 1 << 20,
             first_timestamp: 1,
+            span_ms: 1 << 30,
+            remaining_ms: 1 << 30,
             journal_name: None,
             index: IndexTail {
                 interval: 4_096,
@@ -95,7 +97,6 @@ pub fn make_spec(role: Role) -> LoanSpec {
         },
         limits: Limits {
             segment_bytes: 1 << 30,
-            segment_ms: 1 << 30,
             preallocate_bytes: 1 << 20,
             block_bytes: 4_096,
             long_write_bytes: 96 << 10,

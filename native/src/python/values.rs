@@ -79,6 +79,8 @@ pub fn read_spec(spec: &Object) -> PyResult<(LoanSpec, i32)> {
             size: get!(log, size),
             allocated: get!(log, allocated),
             first_timestamp: get!(log, first_timestamp),
+            span_ms: get!(log, span_ms),
+            remaining_ms: get!(log, remaining_ms),
             journal_name: journal_name.map(Bytes::from),
             index: IndexTail {
                 interval: get!(log, index_interval),
@@ -116,7 +118,6 @@ fn read_limits(limits: &Object) -> PyResult<Limits> {
     let block_bytes: std::num::NonZeroU64 = get!(limits, block_bytes);
     Ok(Limits {
         segment_bytes: get!(limits, segment_bytes),
-        segment_ms: get!(limits, segment_ms),
         preallocate_bytes: get!(limits, preallocate_bytes),
         block_bytes: block_bytes.get(),
         long_write_bytes: get!(limits, long_write_bytes),

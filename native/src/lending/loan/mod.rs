@@ -93,6 +93,8 @@ pub struct Loan {
     lent_index: i64,
     /// The greatest timestamp in the segment.
     newest_ms: i64,
+    /// After this time, Python has to roll the segment.
+    roll_at_ms: i64,
     pub producers: Producers,
     transactions: Transactions,
     flush_delay: FlushDelay,
@@ -135,6 +137,7 @@ impl Loan {
             recent: Recent::default(),
             lent_index: spec.last_index,
             newest_ms: spec.segment.index.max_timestamp,
+            roll_at_ms: now_ms.saturating_add(spec.segment.remaining_ms),
             producers: match &spec.role {
                 Role::Leader(leader) => Producers::new(leader),
                 Role::Follower(_) => Producers::default(),
@@ -196,12 +199,12 @@ impl Loan {
     // -- appending
 
     /// Whether the leader can append this batch. `Producers::allows` explains `is_checked`.
-    pub fn may_append(&self, header: &Header, size: usize, is_checked: bool) -> bool {
+    pub fn may_append(&self, header: &Header, size: usize, is_checked: bool, now_ms: i64) -> bool {
         self.producers.allows(header, is_checked)
-            && self.has_room(size as u64, header.max_timestamp)
+            && self.has_room(size as u64, header.max_timestamp, now_ms)
     }
 
-    fn has_room(&self, size: u64, newest_ms: i64) -> bool {
+    fn has_room(&self, size: u64, newest_ms: i64, now_ms: i64) -> bool {
         let (segment, limits) = (&self.spec.segment, &self.spec.limits);
         let unacknowledged = self
             .inflight
@@ -210,7 +213,8 @@ impl Loan {
         let age_ms = newest_ms.saturating_sub(segment.first_timestamp);
         !self.is_stopped
             && segment.size + size <= limits.segment_bytes
-            && (segment.first_timestamp == NO_TIME || age_ms <= limits.segment_ms)
+            && (segment.first_timestamp == NO_TIME || age_ms <= segment.span_ms)
+            && now_ms <= self.roll_at_ms
             && unacknowledged.max(self.held_bytes()) < limits.lag_bytes
     }
 
@@ -244,7 +248,7 @@ impl Loan {
     /// asked for it.
     pub fn accept(&mut self, link: SocketId, append: Append, now_ms: i64) -> bool {
         let is_of_leader = matches!(self.spec.role, Role::Follower(leader) if leader == link);
-        if !(is_of_leader && self.is_continued_by(&append)) {
+        if !(is_of_leader && self.is_continued_by(&append, now_ms)) {
             return false;
         }
         let is_awaited = self.spec.commit_index < append.head.commit.min(self.awaited_index);
@@ -259,7 +263,7 @@ impl Loan {
         true
     }
 
-    fn is_continued_by(&self, append: &Append) -> bool {
+    fn is_continued_by(&self, append: &Append, now_ms: i64) -> bool {
         let (head, term) = (&append.head, i64::from(self.spec.term));
         if (head.term, head.prev_term, head.prev_index) != (term, term, self.spec.last_index) {
             return false;
@@ -272,7 +276,7 @@ impl Loan {
             let is_next = place == (offset, self.spec.term);
             offset += header.count;
             size += data.len() as u64;
-            is_next && self.has_room(size, header.max_timestamp)
+            is_next && self.has_room(size, header.max_timestamp, now_ms)
         });
         has_time && fits && !self.is_stopped
     }

@@ -15,6 +15,7 @@ from quorate_broker.core.wire.apis import APIS, ApiKey
 from quorate_broker.core.wire.compression import Codec
 from quorate_broker.core.wire.messages import produce
 from quorate_broker.interfaces.kafka.grants import Grant, WritableTopic
+from quorate_broker.shared import native
 from quorate_testkit.broker.clients.kafka_client import some_batch
 from quorate_testkit.broker.harnesses.lent_replica import LentReplica
 from quorate_testkit.broker.simulation.lending import TOPIC, TOPIC_ID, encode_produce
@@ -184,3 +185,16 @@ def test_an_append_time_does_not_go_backwards_in_a_new_segment():
         admitted = admission.admit(make_batch(random.Random(1), Codec.NONE), rules, NOW_MS)
         assert lent.replica.propose(*admitted).append_time_ms == NOW_MS + 5
     assert lent.replica.state.loan is not None
+
+
+def test_the_extension_leaves_a_segment_to_python_when_its_time_is_up():
+    lent, monotonic = LentReplica(NOW_MS), [0]
+    lent.simulation = native.extension.Simulation(lambda: monotonic[0])
+    log = lent.replica.log
+    log.wall_clock = lambda: monotonic[0]
+    log.settings = dataclasses.replace(log.settings, segment_ms=100)
+    lent.lend()
+    for monotonic[0], segments in (100, 1), (101, 2):
+        data = some_batch(timestamp_ms=NOW_MS)
+        lent.replica.propose(data, batch.parse_header(data))
+        assert (len(log.segments), log.is_lent) == (segments, segments == 1)

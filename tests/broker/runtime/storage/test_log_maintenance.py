@@ -103,6 +103,25 @@ def test_segments_beyond_the_retention_time_go_and_younger_ones_stay() -> None:
     run(test)
 
 
+def test_a_replay_makes_few_segments_and_still_expires_on_time() -> None:
+    async def test(single: SingleNode, keeping: LogMaintenance) -> None:
+        hour_ms, now_ms = 3_600_000, virtual_time.LoopClock().wall_ms()
+        limits = {"segment_ms": "600000", "retention_ms": str(250 * hour_ms + hour_ms // 2)}
+        _, partition = await single.topic("t", **limits)
+        for hours in range(300, 0, -1):
+            await produce(partition, (b"k", b"v"), timestamp_ms=now_ms - hours * hour_ms)
+        bases = [segment.base_offset for segment in partition.replica.log.segments]
+        assert len(bases) < 26
+        assert 50 not in bases
+        keeping.retention.apply_settings()
+        task = asyncio.create_task(keeping.retention.run())
+        await single.until(lambda: partition.state.start_offset == 50)
+        assert len(consume(partition)) == 250
+        task.cancel()
+
+    run(test)
+
+
 def test_old_records_stay_until_the_regular_look_at_their_age() -> None:
     """Records with old timestamps of their producer are kept long enough to be read."""
 

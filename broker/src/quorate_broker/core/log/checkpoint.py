@@ -49,6 +49,7 @@ class SegmentFacts:
     index_entries: int
     tail: IndexTail
     first_timestamp: int = NO_TIME
+    opened_ms: int = NO_TIME
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
@@ -123,6 +124,7 @@ def _facts(segment: Segment) -> SegmentFacts:
         index_entries=segment.index_entries if index is None else len(index),
         tail=segment.index_tail,
         first_timestamp=segment.first_timestamp,
+        opened_ms=segment.opened_ms,
     )
 
 
@@ -189,6 +191,7 @@ def _to_layout(checkpoint: Checkpoint, index_interval: int) -> Layout:
             tail=facts.tail,
             has_file=True,
             first_timestamp=facts.first_timestamp,
+            opened_ms=facts.opened_ms,
         )
         for facts in checkpoint.segments
     ]

@@ -8,6 +8,7 @@ installs compacted segments). `log.Log` has the methods that make these changes.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass
 
 from msgspec import UNSET, structs
@@ -145,9 +146,12 @@ class Flusher:
             self._on_disk_index = cut.index
 
     def _add_writes(self, job: Job, pending: list[Entry], settings: LogSettings) -> None:
+        waiting: defaultdict[Segment, list[Buffer]] = defaultdict(list)
+        for entry in pending:
+            waiting[entry.segment].append(entry.data)
         for segment in self._unsealed:
             seal = segment is not self._layout.active
-            buffers: list[Buffer] = [entry.data for entry in pending if entry.segment is segment]
+            buffers = waiting[segment]
             if not buffers and not seal:
                 continue
             limit = settings.segment_bytes
@@ -175,7 +179,7 @@ class Flusher:
             job.indexes.append(IndexWrite(segment, segment.index_entries, data))
 
     def _add_checkpoint(self, job: Job) -> None:
-        added = [write.segment for write in job.indexes]
+        added = {write.segment for write in job.indexes}
         for segment in self._layout.segments:
             if segment not in added:
                 self._add_index(job, segment)
@@ -223,7 +227,8 @@ class Flusher:
             self._layout.recovering = self._ends_recovery = False
             self._layout.pair, self._layout.suspicion = b"", None
         for write in job.writes:
-            self._publish(write, cut)
+            _publish(write, cut)
+        self._mark_sealed([write.segment for write in job.writes if write.seal])
         for index in job.indexes:
             if cut is None or index.segment is not cut.segment:
                 index.segment.index_entries = index.end
@@ -246,14 +251,13 @@ class Flusher:
         for write in job.writes:
             write.segment.handle, write.segment.allocated = write.handle, write.allocated
 
-    def _publish(self, write: SegmentWrite, cut: PendingTruncation | None) -> None:
-        segment = write.segment
-        segment.written = write.end
-        if cut is not None and segment is cut.segment:
-            segment.written = min(write.end, cut.position)
-        if write.seal and segment not in self._unsealed and segment in self._layout.segments:
-            segment.sealed = True
-            self._files.sealed(segment)
+    def _mark_sealed(self, written: list[Segment]) -> None:
+        """Skips the segments that a truncation has dropped or made active again."""
+        complete = set(self._layout.segments).difference(self._unsealed) if written else ()
+        for segment in written:
+            if segment in complete:
+                segment.sealed = True
+                self._files.sealed(segment)
 
     # ---------------------------------------------------------------------------- scheduling work
 
@@ -286,7 +290,8 @@ class Flusher:
     def schedule_truncation(self, cut: PendingTruncation) -> None:
         """Records a truncation of the layout, after which `cut.segment` is the active segment."""
         segment = cut.segment
-        self._unsealed = [known for known in self._unsealed if known not in cut.dropped]
+        dropped = set(cut.dropped)
+        self._unsealed = [known for known in self._unsealed if known not in dropped]
         if segment not in self._unsealed:
             segment.sealed = False
             self._files.keep(segment)
@@ -372,3 +377,9 @@ class Flusher:
         self._files.close()
         for handle in left:
             close_quietly(self._disk, handle)
+
+
+def _publish(write: SegmentWrite, cut: PendingTruncation | None) -> None:
+    write.segment.written = write.end
+    if cut is not None and write.segment is cut.segment:
+        write.segment.written = min(write.end, cut.position)

@@ -34,6 +34,10 @@ class LogEnd(NamedTuple):
     size: int
     allocated: int
     first_timestamp: int
+    span_ms: int
+    """By how much a timestamp in the segment may exceed `first_timestamp`."""
+    remaining_ms: int
+    """How long the segment still takes records."""
     index_interval: int
     index_position: int
     header_crc: int

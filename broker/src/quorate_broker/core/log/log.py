@@ -22,6 +22,7 @@ from __future__ import annotations
 
 import logging
 from bisect import bisect_right
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.log import checkpoint as checkpoints
@@ -43,6 +44,7 @@ from quorate_broker.core.log.segments.index import (
 )
 from quorate_broker.core.log.segments.layout import Prefix, Segment, note
 from quorate_broker.core.log.segments.reader import follow
+from quorate_broker.core.log.segments.rolling import BURST_SEGMENTS, RollLimits
 from quorate_broker.core.log.settings import LogSettings as LogSettings
 from quorate_broker.core.log.view import LogView
 from quorate_broker.core.log.view import Slice as Slice
@@ -60,12 +62,20 @@ class Log(LogView):
     """A replica's log. Not thread-safe: only `Job.run` may run outside the event loop."""
 
     def __init__(
-        self, disk: Disk, path: str, settings: LogSettings, recovered: recovery.Recovered
+        self,
+        disk: Disk,
+        path: str,
+        settings: LogSettings,
+        recovered: recovery.Recovered,
+        wall_ms: int,
     ) -> None:
         super().__init__(disk, path, recovered)
         self.recovery: RecoveryReport = recovered.report
         self.settings = settings
         self.cache_budget: CacheBudget | None = None
+        self.wall_clock: Callable[[], int] = lambda: wall_ms
+        """The clock by which segments age. It stands still unless the log's owner replaces it."""
+        self._layout.start_aging(wall_ms)  # if the checkpoint does not know the segment's age
         self._disk = disk
         self._flusher = Flusher(disk, path, recovered, self._files)
         # Whether a pending entry is an internal Raft entry or part of a transaction.
@@ -104,7 +114,7 @@ class Log(LogView):
         """Opens the log in steps, so that it can share syncs with other logs."""
         interval = settings.index_interval_bytes
         found = yield from recovery.open_log(disk, path, interval, wall_ms, group)
-        return cls(disk, path, settings, found)
+        return cls(disk, path, settings, found, wall_ms)
 
     @property
     def disk(self) -> Disk:
@@ -134,12 +144,13 @@ class Log(LogView):
         assert self.corrupt is None, "a corrupt log is read-only"
         assert not self.is_lent, "cannot append while the native extension writes the log"
         layout, rest = self._layout, run.data
-        limits = self.settings.segment_bytes, self.settings.segment_ms
         while rest:
-            if layout.must_roll(batch.parse_header(rest), *limits):
+            if layout.must_roll(batch.parse_header(rest), self._roll_limits()):
                 self._flusher.roll()
+            limits = self._roll_limits()
             first_index, position = layout.next_index, layout.active.size
-            part = layout.place_run(rest, *limits)
+            part = layout.place_run(rest, limits)
+            layout.start_aging(limits.wall_ms)
             extent = first_index, layout.next_index - 1, part.base_offset, part.next_offset
             self._cache.append(Entry(*extent, layout.active, position, part.data, part.last_at))
             rest = rest[len(part.data) :]
@@ -165,9 +176,16 @@ class Log(LogView):
     def _append(self, buf: Buffer, header: BatchHeader) -> None:
         assert self.corrupt is None, "a corrupt log is read-only"
         assert not self.is_lent, "cannot append while the native extension writes the log"
-        if self._layout.must_roll(header, self.settings.segment_bytes, self.settings.segment_ms):
+        if self._layout.must_roll(header, self._roll_limits()):
             self._flusher.roll()
         self.append_in_place(buf, header)
+
+    def _roll_limits(self) -> RollLimits:
+        settings, segments = self.settings, self._layout.segments
+        burst_ms = (
+            NO_TIME if len(segments) < BURST_SEGMENTS else segments[-BURST_SEGMENTS].opened_ms
+        )
+        return RollLimits(settings.segment_bytes, settings.segment_ms, self.wall_clock(), burst_ms)
 
     def append_in_place(self, buf: Buffer, header: BatchHeader) -> None:
         """Appends an entry that the native extension has written to the active segment. The segment
@@ -176,6 +194,8 @@ class Log(LogView):
         assert header.size == len(buf), "the buffer must hold exactly one whole entry"
         layout = self._layout
         place = layout.place(header, buf)
+        if layout.active.opened_ms == NO_TIME:
+            layout.start_aging(self.wall_clock())
         self._cache.append(
             Entry(
                 first_index=place.index,
@@ -464,6 +484,7 @@ class Log(LogView):
         active, index = layout.active, layout.active.index
         if active.handle is None or index is None:
             return None
+        limits = self._roll_limits()
         return LogEnd(
             start_offset=self.earliest_offset,
             next_offset=self.next_offset,
@@ -473,6 +494,8 @@ class Log(LogView):
             size=active.size,
             allocated=active.allocated,
             first_timestamp=active.first_timestamp,
+            span_ms=limits.span_ms(active.first_timestamp),
+            remaining_ms=limits.remaining_ms(active.opened_ms),
             index_interval=index.interval,
             index_position=index.next_position,
             header_crc=index.header_crc,
@@ -540,6 +563,7 @@ class Log(LogView):
             segment.first_timestamp = summary.first_timestamp
         layout.next_offset += summary.records
         layout.next_index += summary.records
+        layout.start_aging(self.wall_clock())
         segment.size = segment.handed = segment.written = segment.size + summary.size
         self._cache.clear()
         self._flusher.synced_index = self.last_index
@@ -630,4 +654,5 @@ def _make_compacted_segment(cleaned: CleanedSegment, handle: int) -> Segment:
         has_file=True,
         moving=True,
         first_timestamp=cleaned.replaces[0].first_timestamp,
+        opened_ms=cleaned.replaces[0].opened_ms,
     )

@@ -13,4 +13,4 @@ class LogSettings:
     index_interval_bytes: int = 16 << 10
     preallocate_bytes: int = 16 << 20
     cache_bytes: int = 4 << 20  # recent batches kept in memory for followers and tail readers
-    segment_ms: int = 7 * 24 * 3600 * 1000  # measured by record timestamps, as in Kafka
+    segment_ms: int = 7 * 24 * 3600 * 1000  # see `segments.rolling`

@@ -264,6 +264,15 @@ class LogView:
         local_start = self.retention_start(wall_ms, retention_ms, retention_bytes, high_watermark)
         return max(start, local_start)
 
+    def has_overdue_records(self, start: int, earliest_ms: int, segment_ms: int) -> bool:
+        """Whether records at `start` may have expired more than `segment_ms` ago, although their
+        segment has not expired. A copy of old records has such segments (`segments.rolling`). The
+        log start then belongs at the first record that is not older than `earliest_ms`."""
+        if not self.start_offset <= start < self.next_offset:
+            return False
+        first_ms = self._layout.segment_of_offset(start).first_timestamp
+        return first_ms != NO_TIME and first_ms + segment_ms < earliest_ms
+
     def newest_ms(self, segment: Segment) -> int:
         """Returns a segment's greatest timestamp, or its modification time if it has none."""
         if segment.max_timestamp != NO_TIME:

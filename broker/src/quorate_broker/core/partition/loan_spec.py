@@ -73,7 +73,6 @@ class Limits(NamedTuple):
     """The limits of a loan. If a limit is exceeded, Python takes over."""
 
     segment_bytes: int
-    segment_ms: int
     preallocate_bytes: int
     block_bytes: int
     long_write_bytes: int
@@ -157,7 +156,6 @@ def make_limits(log: LogSettings, raft: RaftSettings, block_bytes: int) -> Limit
     """Returns the limits of a loan for a replica with these settings."""
     return Limits(
         segment_bytes=log.segment_bytes,
-        segment_ms=log.segment_ms,
         preallocate_bytes=log.preallocate_bytes,
         block_bytes=block_bytes,
         long_write_bytes=LONG_WRITE_BYTES,

@@ -322,6 +322,7 @@ class ReplicaManager:
         """
         parts = self._parts
         opened.cache_budget = parts.cache_budget
+        opened.wall_clock = parts.clock.wall_ms
         member = GroupMember(group, parts.me, parts.throttle, self.health, parts.is_replaced)
         if group != METADATA_GROUP:
             contacts = self.scheduler.contacts

@@ -20,6 +20,7 @@ from quorate_broker.core.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.core.log.segments.control_state import ControlState
 from quorate_broker.core.log.segments.index import NO_TIME, BatchLocation, IndexTail, SparseIndex
 from quorate_broker.core.log.segments.offset_translator import OffsetTranslator
+from quorate_broker.core.log.segments.rolling import RollLimits
 from quorate_broker.core.log.segments.terms import TermTable
 from quorate_broker.core.log.suspicion import Suspicion
 from quorate_broker.core.wire import batch
@@ -87,6 +88,7 @@ class Segment:
     has_file: bool = False  # whether the file exists, or the running job is creating it
     moving: bool = False  # whether this compacted segment's file is still to be renamed
     first_timestamp: int = NO_TIME  # the timestamp of the first batch that has a timestamp
+    opened_ms: int = NO_TIME  # when this replica appended the first record, by the broker's clock
     has_no_time: bool = False  # whether a full scan has confirmed that no batch has a timestamp
 
     @property
@@ -152,16 +154,23 @@ class Layout:
         same file name."""
         return not self.segments or self.next_offset > self.active.base_offset
 
-    def must_roll(self, header: BatchHeader, segment_bytes: int, segment_ms: int) -> bool:
+    def must_roll(self, header: BatchHeader, limits: RollLimits) -> bool:
         """Whether an entry must be written to a new segment."""
         if not self.segments:
             return True
         active = self.segments[-1]
-        is_due = active.size + header.size > segment_bytes or (
-            header.newest_ms - active.first_timestamp > segment_ms
-            and active.first_timestamp != NO_TIME
+        first_ms, has_records = active.first_timestamp, header.last_offset_delta >= 0
+        is_due = (
+            active.size + header.size > limits.segment_bytes
+            or (has_records and limits.remaining_ms(active.opened_ms) < 0)
+            or (first_ms != NO_TIME and header.newest_ms >= limits.end_ms(first_ms))
         )
         return is_due and self.may_roll
+
+    def start_aging(self, wall_ms: int) -> None:
+        """Notes when the active segment got its first record. Call it after an append."""
+        if self.segments and self.active.opened_ms == NO_TIME and self.may_roll:
+            self.active.opened_ms = wall_ms
 
     def place(self, header: BatchHeader, data: Buffer) -> BatchLocation:
         """Append an entry, whose bytes are `data`."""
@@ -182,9 +191,7 @@ class Layout:
         segment.size += header.size
         return place
 
-    def place_run(
-        self, data: memoryview, segment_bytes: int = UNLIMITED, segment_ms: int | None = None
-    ) -> Run:
+    def place_run(self, data: memoryview, limits: RollLimits | None = None) -> Run:
         """Appends the first of these verified record batches, and then those of its run for which
         `must_roll` is false. Returns what it has appended."""
         segment, header = self.segments[-1], batch.parse_header(data)
@@ -193,9 +200,10 @@ class Layout:
         assert segment.index is not None, "the active segment's index is in memory"
         first_ms = segment.first_timestamp
         first_ms = header.newest_ms if first_ms == NO_TIME else first_ms
-        before_ms = UNLIMITED
-        if segment_ms is not None:
-            before_ms = 0 if first_ms == NO_TIME else min(UNLIMITED, first_ms + segment_ms + 1)
+        segment_bytes = before_ms = UNLIMITED
+        if limits is not None:
+            segment_bytes = limits.segment_bytes
+            before_ms = 0 if first_ms == NO_TIME else limits.end_ms(first_ms)
         run = segment.index.note_run(place, data, max(0, segment_bytes - segment.size), before_ms)
         assert not run.is_internal, "internal entries are placed one by one"
         self.terms.note(run.term, place.index)
@@ -290,6 +298,8 @@ class Layout:
             self.active.first_timestamp = NO_TIME
         self.next_offset = self.offsets.offset_at(index + 1)
         self.next_index = index + 1
+        if not self.may_roll:
+            self.active.opened_ms = NO_TIME
         self.offsets.truncate_after(index)
         self.terms.truncate_after(index)
         self.control.truncate_after(index)

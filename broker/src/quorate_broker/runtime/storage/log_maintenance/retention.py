@@ -6,12 +6,16 @@ Size-based retention is checked whenever a log has a new segment. Time-based ret
 a fixed interval, as in Kafka. When disk space is scarce, `space_reclaimer` triggers additional
 checks.
 
+Retention deletes whole segments. The exception is a segment that spans more than `segment.ms`,
+because it is a copy of old records: the log start then moves to its first unexpired record.
+
 With `storage.full.policy=drop-oldest` or tiered storage, the segment size is limited to a fraction
 of the disk. Otherwise active segments, which cannot be deleted, could fill a small disk.
 """
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import logging
 import uuid
@@ -74,6 +78,8 @@ class LogRetention(MaintenanceTask):
             if check_all:
                 self._report_wrong_clock()
             await pacing.finish(self._apply_in_steps(check_all))
+            if check_all:
+                await self._expire_overdue_records()
             await self._wait(CHECK_INTERVAL_S)
 
     def apply(self, check_all: bool) -> dict[Partition, int]:
@@ -184,28 +190,62 @@ class LogRetention(MaintenanceTask):
     def check(self, config: TopicConfig, partition: Partition, by_age: bool) -> int | None:
         """Move the log start as far as retention allows. Returns the new start, or None."""
         limits, now_ms = topic_retention(config), self._parts.clock.expiry_ms()
-        if (
-            not limits.deletes
-            or partition.state.is_fenced  # a mirror follows the source's log start instead
-            or self._waits_for_backup(partition)
-            or self._is_held(partition, now_ms)
-        ):
+        if not limits.deletes or not self._may_delete(partition, now_ms):
             return None
         found = partition.replica.log
         age_ms = limits.ms if by_age else NO_LIMIT
         start = found.total_retention_start(
             now_ms, age_ms, limits.bytes, partition.state.high_watermark
         )
-        if start <= min(found.planned_start, found.planned_remote.start_offset):
+        return _move_start(partition, start)
+
+    def _may_delete(self, partition: Partition, now_ms: int) -> bool:
+        return not (
+            partition.state.is_fenced  # a mirror follows the source's log start instead
+            or self._waits_for_backup(partition)
+            or self._is_held(partition, now_ms)
+        )
+
+    async def _expire_overdue_records(self) -> None:
+        """Move log starts into the segments that have expired only in part. A thread searches."""
+        async for topic, partition in pacing.Pacer().each(self._local_partitions()):
+            if (earliest_ms := self._find_overdue_limit(topic.id, partition)) is None:
+                continue
+            with contextlib.suppress(KafkaError):  # the replica has stopped or failed
+                kept = await partition.offset_for_time(earliest_ms)
+                limit_ms = self._find_overdue_limit(topic.id, partition)  # settings can change
+                if kept is not None and limit_ms is not None and limit_ms >= earliest_ms:
+                    _move_start(partition, kept[0])
+
+    def _find_overdue_limit(self, topic_id: uuid.UUID, partition: Partition) -> int | None:
+        """Return the oldest timestamp to keep, if the partition may have overdue records."""
+        topic = self._parts.controller.image.topics_by_id.get(topic_id)
+        if topic is None or partition.is_stopped or not partition.is_leader:
             return None
-        try:
-            moved = partition.move_start(start)
-        except KafkaError as error:
-            log.info("%s: old segments are kept for now: %s", partition.name, error)
-            return None
-        # Ignore a failure, because the next retention check tries again.
-        moved.add_done_callback(lambda done: done.exception())
-        return start
+        limits = topic_retention(topic.effective_config(self._settings))
+        found, now_ms = partition.replica.log, self._parts.clock.expiry_ms()
+        start, earliest_ms = found.planned_remote.start_offset, now_ms - limits.ms
+        is_overdue = (
+            limits.deletes
+            and limits.ms >= 0
+            and found.has_overdue_records(start, earliest_ms, found.settings.segment_ms)
+        )
+        return earliest_ms if is_overdue and self._may_delete(partition, now_ms) else None
+
+
+def _move_start(partition: Partition, start: int) -> int | None:
+    """Propose a new log start offset. Returns it, or None if the start stays where it is."""
+    found = partition.replica.log
+    if start <= min(found.planned_start, found.planned_remote.start_offset):
+        return None
+    try:
+        moved = partition.move_start(start)
+    except KafkaError as error:
+        log.info("%s: old segments are kept for now: %s", partition.name, error)
+        return None
+    # Ignore a failure, because the next retention check tries again.
+    moved.add_done_callback(lambda done: done.exception())
+    return start
 
 
 def _apply_settings(partition: Partition, settings: LogSettings) -> None:

@@ -149,8 +149,8 @@ class TopicDefaults:
     log_roll_ms: int = shared(
         "log.roll.ms",
         WEEK_MS,
-        "The broker rolls a new segment when the first record of the active segment reaches this"
-        " age, even if the segment is not full",
+        "The broker rolls a new segment when the active segment has been open for this long, or its"
+        " timestamps span this time. Copies of old records get wider segments",
         alias="log_segment_ms",
         topic_name="segment.ms",
         unit="ms",
