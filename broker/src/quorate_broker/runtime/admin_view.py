@@ -472,8 +472,8 @@ class NodeView:
         image = parts.controller.image
         addresses = {seed.node_id: (seed.host, seed.port) for seed in parts.settings.seeds}
         addresses |= image.addresses
-        lagging = {one.node_id for one in parts.controller.partition.state.members.voters}
-        lagging -= set(parts.leaders.get(METADATA_GROUP).isr)
+        voting = {one.node_id for one in parts.controller.partition.state.members.voters}
+        lagging = voting - set(parts.leaders.get(METADATA_GROUP).isr)
         running = [one.node_id for one in parts.controller.members if self._is_alive(parts, one)]
         wrong_clocks = parts.clock.find_wrong(parts.settings.node_id, running)
         for voter in parts.controller.members:
@@ -497,6 +497,7 @@ class NodeView:
                 disk_wanted_bytes=parts.disk_forecast.wanted_bytes if is_me else 0,
                 disk_full=voter.node_id in parts.leaders.short,
                 disk_hung=voter.node_id in parts.leaders.hung,
+                is_voter=voter.node_id in voting,
                 lacks_metadata=voter.node_id in lagging,
                 has_other_disk=not is_alive and parts.peers.alive(voter.node_id),
                 is_forked=voter.node_id in parts.peers.forked,
@@ -532,6 +533,7 @@ class NodeView:
             [Member(one.node_id, one.incarnation) for one in voters],
             controller.members,
         )
+        voter_ids = controller.voter_ids
         yield PartitionState(
             namespace="redpanda",
             topic="controller",
@@ -539,9 +541,9 @@ class NodeView:
             group_id=CONTROLLER_GROUP_ID,
             leader_id=leads,
             term=controller.partition.state.term,
-            replicas=tuple(voter.node_id for voter in controller.members),
+            replicas=voter_ids,
             in_sync=in_sync,
-            lacking=max(0, len(controller.members) - len(in_sync)),
+            lacking=max(0, len(voter_ids) - len(in_sync)),
             high_watermark=controller.partition.state.high_watermark,
             internal=True,
         )

@@ -150,13 +150,6 @@ def test_a_disk_lost_while_a_partition_moves_is_replaced_in_the_target(leader: L
     assert leader.partition().target == (Member(4, "disk-4b"), *VOTERS[1:])
 
 
-def test_at_most_nine_members_vote_on_metadata(leader: Leader) -> None:
-    for node_id in range(4, 12):
-        leader.do(join(node_id, f"disk-{node_id}"))
-    assert [one.node_id for one in leader.image.metadata_voters] == list(range(1, 10))
-    assert len(leader.image.members) == 11
-
-
 # ----------------------------------------------------------------------------------- partitions
 
 

@@ -25,6 +25,7 @@ class Node:
     def __init__(self, partitions: int) -> None:
         self.me = Peer(1, "disk-1")
         self.up = {1, 2, 3}
+        self.voter_ids = (1, 2, 3)
         self.leaders = Leaders()
         self.image = Image()
         self.image.apply(records.ClusterFormed("c", (ONE, TWO, THREE), 2))

@@ -55,6 +55,9 @@ class Replica:
         if not self.slow:
             self.members = membership.of(target, (), learners)
 
+    def contact_with(self, peer: Peer) -> tuple[int, int]:
+        return 0, 0
+
     @property
     def membership_settled(self) -> bool:
         target, learners = self.wanted[-1]

@@ -39,7 +39,6 @@ from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.config import Settings, TopicConfig, topic_settings
 from quorate_broker.shared.config.definitions import defaults
 
-MAX_METADATA_VOTERS = 9
 MAX_PURGED_TOPICS = 1_000
 MAX_STARTS = 32
 """The metadata keeps this many starts of each broker, to recognize copies of its disk."""
@@ -246,11 +245,6 @@ class Image:
     def partition_count(self) -> int:
         """The number of partitions of all topics."""
         return sum(len(topic.partitions) for topic in self.topics.values())
-
-    @property
-    def metadata_voters(self) -> tuple[Member, ...]:
-        """The voters of the metadata Raft group. All other members are non-voting learners."""
-        return self.members[:MAX_METADATA_VOTERS]
 
     def list_partitions(self) -> Iterator[tuple[Topic, PartitionInfo]]:
         """The partitions of all topics as they are now, so the caller may pause between them."""

@@ -112,6 +112,8 @@ class BrokerInfo:
     requests."""
     disk_hung: bool = False
     """Whether the broker runs, but its disk completes no writes."""
+    is_voter: bool = True
+    """Whether the broker votes in the metadata group."""
     lacks_metadata: bool = False
     """Whether the broker votes in the metadata group, but is not in sync there."""
     has_other_disk: bool = False

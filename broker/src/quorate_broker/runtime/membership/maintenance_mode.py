@@ -37,7 +37,7 @@ def status(parts: BrokerComponents, node_id: int) -> MaintenanceStatus:
 def _replica_sets(parts: BrokerComponents) -> Iterator[tuple[str, tuple[int, ...]]]:
     """Yield the name of each Raft group, and the ids of the brokers that have its replicas."""
     image = parts.controller.image
-    yield METADATA_GROUP, tuple(one.node_id for one in image.metadata_voters)
+    yield METADATA_GROUP, parts.controller.voter_ids
     for topic in image.topics.values():
         for info in topic.partitions:
             yield topic.groups[info.index], info.replicas

@@ -11,9 +11,9 @@ leader continues where the previous leader stopped. Partitions are reconciled on
 broker's metadata is up to date. Even stale metadata would cause only unnecessary moves, not data
 loss, because a new replica cannot vote until it has caught up.
 
-The cluster leader (Kafka's controller) reconciles the Raft group of the metadata log. It also
-removes a broker that is being decommissioned, once the balancer has moved its replicas away. Read
-next: `replicas.replica_reconciler`, which opens the newly assigned replicas.
+The cluster leader (Kafka's controller) reconciles the Raft group of the metadata log, whose voters
+`voters` chooses. It also removes a broker that is being decommissioned, once the balancer has moved
+its replicas away. Read next: `replicas.replica_reconciler`, which opens newly assigned replicas.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ import uuid
 from collections.abc import Callable, Iterable
 
 from quorate_broker.core.metadata import commands
-from quorate_broker.core.metadata.image import MAX_METADATA_VOTERS, Image, PartitionInfo
-from quorate_broker.core.metadata.membership import members
+from quorate_broker.core.metadata.image import Image, PartitionInfo
+from quorate_broker.core.metadata.membership import voters
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.messages import Peer
@@ -39,6 +39,9 @@ log = logging.getLogger("quorate_broker.node.membership.membership_reconciler")
 
 BUSY_INTERVAL_S = 0.1
 """The interval between passes while a membership change is in progress."""
+SPREAD_INTERVAL_S = 2.0
+"""The interval between passes while a better spread of the voters waits for a broker."""
+KEEPS_UP_MS = 3_000
 SCAN_US_PER_PARTITION = 12
 MAX_SETTLED = 500
 """The most moves that one command completes. The next scan finds the others again."""
@@ -61,6 +64,7 @@ class MembershipReconciler:
         self._report = report
         self._triggered = asyncio.Event()
         self._busy = False
+        self._is_spread = True
         self._settled: dict[tuple[uuid.UUID, int], tuple[int, tuple[Member, ...]]] = {}
         """The term and members of each partition that has reached its target assignment. Such a
         partition is skipped until its term or its target changes."""
@@ -72,8 +76,9 @@ class MembershipReconciler:
     async def run(self) -> None:
         scheduler = self._parts.replica_manager.scheduler
         while True:
+            idle_s = None if self._is_spread else SPREAD_INTERVAL_S
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(BUSY_INTERVAL_S if self._busy else None):
+                async with asyncio.timeout(BUSY_INTERVAL_S if self._busy else idle_s):
                     await self._triggered.wait()
             await scheduler.election_gate.wait()
             self._triggered.clear()
@@ -110,13 +115,26 @@ class MembershipReconciler:
         """Apply the metadata group's target. Returns whether a change is still in progress."""
         controller = self._parts.controller
         image = controller.image
+        self._is_spread = True
         if not controller.leads or not image.cluster_id:
             return False
-        members = [one for one in image.members if not one.is_given_up]
-        drained = _list_drained(image)
-        staying = [one for one in image.members if one not in drained]
-        voters = [one for one in staying[:MAX_METADATA_VOTERS] if one in members]
-        return not self._set_members(controller.partition, voters, set(members) - set(voters))
+        present = controller.partition.state.members
+        seats = voters.Seats(image, {one.node_id for one in image.members if self._keeps_up(one)})
+        chosen = seats.fill({one.node_id for one in present.voters})
+        self._is_spread = seats.is_spread(chosen)
+        # Another target would make Raft revert a change that is in its joint configuration.
+        if not present.joint and to_peers(chosen) == set(present.voters):
+            chosen = seats.improve(chosen, self._parts.peers.me.node_id)
+        others = [one for one in image.members if not one.is_given_up and one not in chosen]
+        return not self._set_members(controller.partition, chosen, others)
+
+    def _keeps_up(self, member: Member) -> bool:
+        parts, peer = self._parts, Peer(member.node_id, member.incarnation)
+        if peer == parts.peers.me:
+            return True
+        _, caught_up_ms = parts.controller.partition.state.contact_with(peer)
+        is_recent = parts.clock.monotonic_ms() - caught_up_ms <= KEEPS_UP_MS
+        return is_recent and parts.peers.alive(member.node_id)
 
     async def _reconcile_partitions(self, image: Image) -> tuple[_Arrivals, bool]:
         """Return the groups that have reached their target, and whether others are still moving."""
@@ -143,12 +161,12 @@ class MembershipReconciler:
         return settled, moving
 
     def _set_members(
-        self, partition: Partition, voters: Iterable[Member], learners: Iterable[Member] = ()
+        self, partition: Partition, voting: Iterable[Member], learners: Iterable[Member] = ()
     ) -> bool:
         """Set the Raft group's target members, and return whether it already has them."""
         now_ms = self._parts.clock.monotonic_ms()
         replica = partition.replica
-        replica.want_members(to_peers(voters), now_ms, to_peers(learners))
+        replica.want_members(to_peers(voting), now_ms, to_peers(learners))
         if replica.state.membership_settled:
             return True
         partition.kick()
@@ -156,7 +174,7 @@ class MembershipReconciler:
 
     async def _remove_drained(self, image: Image) -> None:
         state = self._parts.controller.partition.state
-        for member in _list_drained(image):
+        for member in voters.list_drained(image):
             node_id = member.node_id
             # A removed broker is disconnected at once, so no majority may still need its vote.
             if state.membership_settled and to_peers([member]).isdisjoint(state.members.voters):
@@ -167,12 +185,6 @@ class MembershipReconciler:
 
 def _list_ids(some: Iterable[Member]) -> list[int]:
     return [one.node_id for one in some]
-
-
-def _list_drained(image: Image) -> list[Member]:
-    """Return the brokers that are being decommissioned, and have no replica left."""
-    draining = (one for one in image.members if one.node_id in image.draining)
-    return [one for one in draining if not members.count_replicas(image, one)]
 
 
 def _members_with_disk(image: Image, info: PartitionInfo) -> tuple[list[Member], bool]:

@@ -23,7 +23,7 @@ import msgspec
 
 from quorate_broker.core.metadata import commands, producer_ids, records
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.membership import members
+from quorate_broker.core.metadata.membership import members, voters
 from quorate_broker.core.metadata.membership.genesis import Genesis
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.security import acls
@@ -183,6 +183,13 @@ class Controller:
     def members(self) -> tuple[Member, ...]:
         """All members of the cluster."""
         return self.image.members or self._founders
+
+    @property
+    def voter_ids(self) -> tuple[int, ...]:
+        """The members that vote in the metadata group, or are about to fill a free seat."""
+        voting = {one.node_id for one in self.partition.state.members.voters}
+        voting.update(one.node_id for one in voters.Seats(self.image).fill(voting))
+        return tuple(one.node_id for one in self.members if one.node_id in voting)
 
     @property
     def leader_id(self) -> int:

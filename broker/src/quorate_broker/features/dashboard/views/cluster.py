@@ -27,7 +27,6 @@ async def describe(user: User, query: Listing) -> Json:
     counters, events = await user.survey.counters.get(), await user.survey.events.get()
     overview = user.survey.backend.overview()
     findings = await user.survey.backend.view.diagnose(overview)
-    voters = {one.node_id for one in user.context.image.metadata_voters}
     return {
         "cluster_id": overview.cluster_id,
         "listeners": _list_listeners(user),
@@ -38,7 +37,7 @@ async def describe(user: User, query: Listing) -> Json:
             {
                 "id": one.node_id,
                 "is_alive": one.is_alive,
-                "is_voter": one.node_id in voters,
+                "is_voter": one.is_voter,
                 "in_maintenance": one.in_maintenance,
                 "rack": one.rack,
                 "version": one.version,

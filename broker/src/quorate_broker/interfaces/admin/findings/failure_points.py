@@ -57,7 +57,7 @@ def _find_rack_steps(
 
     split = [one.name for one in topics if 2 * count_survivors(one) <= _count_replicas(one)]
     strict = [one for one in topics if count_survivors(one) < one.min_in_sync(0, settings)]
-    if point.stops_metadata or rack_count < 3:
+    if rack_count < 3:
         yield steps.make(settings, Remedy.SET_RACK, point.brokers)
         yield steps.make(settings, Remedy.ADD_BROKER)
     elif split:
@@ -65,6 +65,8 @@ def _find_rack_steps(
     elif strict:
         number = count_survivors(strict[0])
         yield steps.make(settings, Remedy.LOWER_MIN_IN_SYNC, topics=[strict[0].name], number=number)
+    elif not topics:
+        yield steps.wait("The cluster leader spreads the voters of the metadata over the racks.")
     elif settings.balancer_mode != "on":
         yield steps.make(settings, Remedy.ENABLE_BALANCER)
     else:

@@ -47,10 +47,7 @@ _WORDINGS: Final = {
         "topic."
     ),
     Remedy.ADD_BROKER: _Wording("Add a broker.", with_operator="Increase spec.replicas."),
-    Remedy.SET_RACK: _Wording(
-        "Give every broker a rack. Use at least three racks, each with less than half of the "
-        "brokers."
-    ),
+    Remedy.SET_RACK: _Wording("Give every broker a rack, and use at least three racks."),
     Remedy.SET_CLOCK: _Wording("Synchronize the clock of {brokers}, for example with NTP."),
     Remedy.END_MAINTENANCE: _Wording(
         "When the work is done, run {run}.", "brokers resume {broker}"

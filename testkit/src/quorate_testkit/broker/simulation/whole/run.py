@@ -18,7 +18,9 @@ from typing import Any
 from quorate_broker.core.log.log import Log
 from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_broker.core.partition.partition import Partition
+from quorate_broker.core.partition.replica import Replica
 from quorate_broker.core.wire import batch
+from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.clock import HostClock, Scheduler
 from quorate_testkit.broker.simulation.report import LineWriter, Report, Trace
@@ -288,7 +290,7 @@ class WholeSimulation:
                 return False
             last = leaders[0].replica.log.last_index
             members = leaders[0].replica.state.members
-            if members.joint or members.learners or len(partitions) != len(members.voters):
+            if not _has_final_members(leaders[0].replica, partitions):
                 self.where = f"{group}: {members}, {len(partitions)} replicas"
                 return False
             for each in partitions:
@@ -343,7 +345,7 @@ class WholeSimulation:
             if len(leaders) != 1:
                 return False
             members = leaders[0].state.members
-            if members.joint or members.learners or len(partitions) != len(members.voters):
+            if not _has_final_members(leaders[0], partitions):
                 return False
             if len(leaders[0].state.in_sync) < len(members.voters) or len(members.voters) < least:
                 return False
@@ -495,6 +497,15 @@ class WholeSimulation:
         self._client(self._admin.meddle(self._meddled))
         self._meddled += 1
         self._admin.nodes = sum(machine.is_serving for machine in self.machines) or 1
+
+
+def _has_final_members(leader: Replica, partitions: list[Partition]) -> bool:
+    """Whether no replica joins or leaves. Only the metadata has learners for good."""
+    members = leader.state.members
+    if members.learners:
+        is_final = leader.member.group == METADATA_GROUP and leader.state.membership_settled
+        return is_final and len(partitions) == len(members.all)
+    return not members.joint and len(partitions) == len(members.voters)
 
 
 def _was_compacted(partition: Partition) -> bool:
