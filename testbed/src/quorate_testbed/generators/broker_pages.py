@@ -142,6 +142,7 @@ FEATURE_DESCRIPTIONS = {
     "user_groups": "ACLs apply to [groups of users](../guides/user-groups.md).",
     "dashboard_sessions": "The dashboard has [single sign-on](../guides/single-sign-on.md).",
     "hosted_mirrors": "Mirrors can sign in with OAuth or AWS IAM, and copy schemas over REST.",
+    "purged_aborts": "Compaction removes the markers of aborted transactions.",
     "mirrored_deletions": "Mirrors delete the groups and offsets that their source has deleted.",
     "store_owner": "Brokers recognize the cluster's object store and its owner.",
     "topic_restore": "A topic can be restored from a backup into a running cluster.",

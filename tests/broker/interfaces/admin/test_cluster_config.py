@@ -224,6 +224,7 @@ def test_features_are_active_available_or_not() -> None:
         "user_groups": "unavailable",
         "dashboard_sessions": "unavailable",
         "hosted_mirrors": "unavailable",
+        "purged_aborts": "unavailable",
         "mirrored_deletions": "unavailable",
         "topic_restore": "unavailable",
     }

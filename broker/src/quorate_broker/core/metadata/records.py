@@ -23,6 +23,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 11  mirrors; the features of Kafka 4.4; each cluster has its own range of producer ids
     level 12  each start of a broker is recorded; the store's markers are numbered
     level 13  groups of users; sessions of the dashboard; mirrors of hosted Kafka
+    level 14  compaction removes abort markers
 
 Read next: `image`.
 """
@@ -35,7 +36,7 @@ from quorate_broker.core.metadata.mirrors import Mirror, TopicMirror
 from quorate_broker.core.security.acls import Acl
 from quorate_broker.core.wire import batch
 
-FEATURE_LEVEL = 13
+FEATURE_LEVEL = 14
 OLDEST = 2
 """The lowest supported feature level, at which every new cluster starts."""
 MOVING = 2
@@ -91,6 +92,9 @@ USER_GROUPS = 13
 """The first level at which users belong to groups, whose ACLs older brokers ignore."""
 DASHBOARD_SESSIONS = 13
 """The first level at which the metadata stores who has signed in with OpenID Connect."""
+PURGED_ABORTS = 14
+"""The first level at which compaction removes abort markers. An older broker could still list such
+an abort in a Fetch response."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -117,6 +121,7 @@ FEATURES = {
     "user_groups": USER_GROUPS,
     "dashboard_sessions": DASHBOARD_SESSIONS,
     "hosted_mirrors": HOSTED_MIRRORS,
+    "purged_aborts": PURGED_ABORTS,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
