@@ -2,15 +2,19 @@
 
 import functools
 import inspect
+from collections import Counter
 
 import pytest
 
 from quorate_broker.cli.grammar import index
 from quorate_broker.core.log.datadir import DataDir
+from quorate_broker.core.metadata.membership import quorum_loss
 from quorate_broker.core.raft import purges
 from quorate_broker.features.balancing.rules.plan import Plan
 from quorate_broker.features.balancing.service.intake import Intake
+from quorate_broker.interfaces.admin.findings import reported, rules
 from quorate_broker.runtime.replicas.refilling import Refill
+from quorate_broker.runtime.replicas.replica_recovery import ReplicaRecovery
 from quorate_broker.runtime.storage.space_reclaimer import SpaceReclaimer
 from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.broker.simulation import layers
@@ -18,6 +22,7 @@ from quorate_testkit.broker.simulation.administration import (
     administrator,
     broker_tasks,
     data_tasks,
+    machine_tasks,
 )
 from quorate_testkit.broker.simulation.administration.administrator import Administrator, Task
 from quorate_testkit.broker.simulation.administration.ledger import TRANSACTIONAL
@@ -122,6 +127,60 @@ def test_a_hung_disk_is_a_finding_and_its_broker_is_not_ready() -> None:
         assert await holds(lambda: server.node._view.ready, 1)
 
     assert perform(hang, (LARGE,) * 3).error == ""
+
+
+def test_an_only_replica_comes_back_by_itself_after_a_failed_write() -> None:
+    async def fail(admin: Administrator) -> None:
+        site, server = admin.site, admin.site.servers[2]
+        name = await machine_tasks.create_single(admin, server)
+        server.failing_path = str(site.image.topics[name].id)
+        await admin.applications.write(name)
+        await advance(5)
+        found = {one.kind: one for one in await admin.follower.read(1)}
+        assert "Input/output error" in found["replica_offline"].message
+        assert found["replica_offline"].partitions == (f"{name}/0",)
+        ways = [("repair_disk", (2,)), ("restart_broker", (2,)), ("start_empty", (2,))]
+        assert await list_steps(admin, "leaderless", 1) == ways
+        shown = (await admin.run(f"recover --begin-empty {name} --yes")).out
+        assert "0 have no replica left" in shown
+        assert "1 wait for a replica that is offline" in shown
+        process, server.failing_path = server.node, ""
+        assert await holds(lambda: site.leader(name) == 2, 31)
+        await advance(2)
+        assert (server.node, await list_steps(admin, "replica_offline", 1)) == (process, [])
+
+    assert perform(fail, (LARGE,) * 3).error == ""
+
+
+async def lose_machine(admin: Administrator) -> None:
+    await admin.site.switch_off(server := admin.site.servers[3])
+    server.has_lost_disk = server.is_gone = True
+    await advance(3)
+
+
+def test_a_decommission_that_cannot_finish_is_not_advised_and_says_why() -> None:
+    async def decommission(admin: Administrator) -> None:
+        await lose_machine(admin)
+        actions = [action for action, _ in await list_steps(admin, "broker_down")]
+        assert actions == ["start_broker", "add_broker", "start_empty"]
+        assert not (await admin.run("brokers decommission 3 --yes --no-wait")).code
+        await advance(1)
+        (found,) = [one for one in await admin.follower.read() if one.kind == "decommission"]
+        assert "more replicas than the 2 brokers that would remain" in found.message
+        assert [one.action for one in found.steps] == ["add_broker", "recommission"]
+        await admin.follower.follow()
+        assert [one.node_id for one in admin.site.members] == [1, 2, 4]
+
+    assert perform(decommission, (LARGE,) * 3).error == ""
+
+
+def test_a_boot_without_the_volume_costs_no_record_and_the_findings_name_retired() -> None:
+    seen = Counter()
+    for seed in 0, 5:
+        outcome = perform(machine_tasks.boot_without_volume, (LARGE,) * 3, seed)
+        assert outcome.error == ""
+        seen += outcome.seen
+    assert all(seen[f"step: {one}"] for one in ("move_retired", "reattach_disk", "recover"))
 
 
 def test_a_change_that_no_majority_can_store_is_answered() -> None:
@@ -238,3 +297,27 @@ def test_a_refill_that_ignores_the_sizes_is_caught(monkeypatch) -> None:
     )
     errors = (perform(broker_tasks.return_after_days, UNEVEN, one).error for one in range(20))
     assert any("records of partition" in error and "are lost" in error for error in errors)
+
+
+def find_violation(task: Task, words: str) -> bool:
+    return any(words in perform(task, (LARGE,) * 3, seed).error for seed in range(20))
+
+
+@pytest.mark.full
+def test_advice_to_give_up_a_replica_after_one_failed_write_is_caught(monkeypatch) -> None:
+    monkeypatch.setattr(ReplicaRecovery, "schedule", lambda *_: False)
+    monkeypatch.setattr(reported, "_list", lambda _: iter(()))
+    monkeypatch.setattr(quorum_loss, "spare_offline", lambda found: found)
+    assert find_violation(machine_tasks.fail_writes, "the advice is to give up records")
+
+
+@pytest.mark.full
+def test_an_advised_decommission_that_cannot_finish_is_caught(monkeypatch) -> None:
+    monkeypatch.setattr(rules._Rules, "_find_obstacle", lambda *_: None)
+    assert find_violation(lose_machine, "Q3: the advised decommission of broker 3 cannot finish")
+
+
+@pytest.mark.full
+def test_findings_that_overlook_retired_are_caught(monkeypatch) -> None:
+    monkeypatch.setattr(reported, "_list", lambda _: iter(()))
+    assert find_violation(machine_tasks.boot_without_volume, "Q3: retired/ fills the disk")

@@ -81,7 +81,10 @@ def run(options: Options) -> int:
     print("\n".join(summary(found)))
     waiting = _lost_to_create(found, options.begin_empty)
     if not (found["needed"] or waiting):
-        print("\nNothing to recover: all partitions that have replicas can elect a leader.")
+        if found["summary"].get("offline"):
+            print("\nNothing to recover: repair the offline replicas, which keep their records.")
+        else:
+            print("\nNothing to recover: all partitions that have replicas can elect a leader.")
         return 0
     if found["refusal"]:
         raise RefusedError(found["refusal"])
@@ -215,6 +218,8 @@ def summary(found: Json) -> Iterator[str]:
         yield f"{retired:>7} of these continue with an old log from a folder retired/"
     if rebuilt := _list_rebuilt(found):
         yield f"{len(rebuilt):>7} of these are tiered, and keep their records in the object store"
+    if offline := counts.get("offline"):
+        yield f"{offline:>7} wait for a replica that is offline; `quorate status` shows its error"
     yield from _topics(found["partitions"])
 
 

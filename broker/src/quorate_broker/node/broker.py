@@ -41,12 +41,14 @@ from quorate_broker.runtime.membership.gossip import GossipService
 from quorate_broker.runtime.membership.membership_reconciler import MembershipReconciler
 from quorate_broker.runtime.membership.peer_addresses import PeerAddresses
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
+from quorate_broker.runtime.replicas import offline_replicas
 from quorate_broker.runtime.replicas.fitness import Ranking
 from quorate_broker.runtime.replicas.hand_over import HandOver
 from quorate_broker.runtime.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.runtime.replicas.liveness import Liveness
 from quorate_broker.runtime.replicas.replica_manager import group_names
 from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
+from quorate_broker.runtime.replicas.retired_logs import RetiredLogs
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.security.users import Users
 from quorate_broker.runtime.settings.config_publisher import ConfigPublisher
@@ -185,7 +187,7 @@ class Broker:
 
     def background_tasks(self) -> Tasks:
         """Return the broker's background tasks, keyed by task name."""
-        parts = self.parts
+        parts, disk = self.parts, self._resources.environment.disk
         users_file = self._resources.settings.bootstrap_users_location
         first_users = {"first users": self.users.create_first(users_file)} if users_file else {}
         tokens = self.context.tokens
@@ -204,6 +206,8 @@ class Broker:
                 "space reclaimer": self.space_reclaimer.run(),
                 "deleted topics": self._deleted_topics.run(),
                 "replica recovery": self._replicas.recovery.run(),
+                "offline replicas": offline_replicas.report(parts),
+                "retired logs": RetiredLogs(parts, disk, self.disk_space).run(),
                 "settings": self.config_publisher.run(),
                 "transaction markers": self.context.transactions.run(),
                 "share states": self.context.share_sessions.run(),

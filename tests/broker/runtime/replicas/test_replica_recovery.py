@@ -7,12 +7,14 @@ import errno
 from collections.abc import Awaitable, Callable
 from typing import Any, cast
 
-import pytest
-
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.runtime.events.event_log import EventLog
-from quorate_broker.runtime.replicas.replica_recovery import MIN_REFILL_INTERVAL_MS, ReplicaRecovery
+from quorate_broker.runtime.replicas.replica_recovery import (
+    MAX_PAUSE_MS,
+    MIN_REFILL_INTERVAL_MS,
+    ReplicaRecovery,
+)
 from quorate_testkit import waiting
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
@@ -140,10 +142,24 @@ def test_the_only_copy_is_never_quarantined() -> None:
     run(test)
 
 
-@pytest.mark.parametrize("error", [OSError(errno.EIO, "bad sector"), RuntimeError("a bug")])
-def test_other_errors_are_not_repaired(error: Exception) -> None:
+def test_a_bug_is_not_repaired() -> None:
     async def test(ward: Ward) -> None:
-        assert not ward.replica_recovery.schedule(ward.part, error)
+        assert not ward.replica_recovery.schedule(ward.part, RuntimeError("a bug"))
+
+    run(test)
+
+
+def test_a_log_is_reopened_after_any_io_error_with_pauses_that_grow() -> None:
+    async def test(ward: Ward) -> None:
+        error, now_s = OSError(errno.EIO, "bad sector"), asyncio.get_running_loop().time
+        ward.replica_manager.errors, began_s = [error, error], now_s()
+        assert ward.replica_recovery.schedule(ward.part, error)
+        assert await ward.replica_manager.opened.get() is False
+        assert round(now_s() - began_s) == 1 + 2 + 4
+        ward.clock.now_ms += 3 * MAX_PAUSE_MS
+        assert ward.replica_recovery.schedule(ward.part, error)
+        assert await ward.replica_manager.opened.get() is False
+        assert round(now_s() - began_s) == 7 + 1
 
     run(test)
 

@@ -173,6 +173,8 @@ def decommission(session: Session, chosen: Namespace) -> None:
             report(text)
             time.sleep(POLL_S)
     text = f"Broker {chosen.id} {'is being' if chosen.no_wait else 'has been'} removed."
+    if chosen.no_wait:
+        text += " `quorate status` shows the progress, or why the replicas cannot move."
     output.show(chosen, {"id": chosen.id, "finished": not chosen.no_wait}, [text])
 
 

@@ -336,11 +336,6 @@ class DataDir:
         quarantine_log(self._disk, source, target, pair)
         return target
 
-    def list_outdated(self) -> list[tuple[str, str, int]]:
-        """Returns the group, the path and the size of each outdated log in retired/. Blocking."""
-        found = retired.list_outdated(self._disk, self.path)
-        return [(group, path, retired.count_bytes(self._disk, path)) for group, path in found]
-
     def revive_group(self, topic_id: uuid.UUID, partition: int, source: str) -> None:
         """Replace a group's closed log with the log `source` in retired/. That log does not vote
         until it is recovered. The replaced log is kept as an outdated one. Blocking."""
@@ -351,10 +346,6 @@ class DataDir:
             self._disk.rename(old, new)
             self._disk.sync_dir(posixpath.dirname(new))
             self._disk.sync_dir(posixpath.dirname(old))
-
-    def remove_retired(self, path: str) -> None:
-        """Delete a log in retired/. Blocking."""
-        self._disk.rmtree(path)
 
     def _unused_retired_path(self, name: str) -> str:
         """Returns an unused path under retired/."""

@@ -9,11 +9,42 @@ from a lost majority considers it. Read next: `datadir`, which moves logs there.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.log import checkpoint
 from quorate_broker.core.log.disk import Disk
 
 FOLDER = "retired"
 OUTDATED = "outdated"
+_REPLACED = "node-"
+_MAX_DEPTH = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """What retired/ holds."""
+
+    names: tuple[str, ...] = ()
+    size_bytes: int = 0
+    log_bytes: int = 0
+    """The size of the replaced disks and outdated logs, which the broker copies a second time."""
+    groups: frozenset[str] = frozenset()
+    """The Raft groups that have an intact log."""
+    outdated: tuple[tuple[str, str], ...] = ()
+
+
+def list_names(disk: Disk, root: str) -> tuple[str, ...]:
+    return tuple(_list(disk, f"{root}/{FOLDER}"))
+
+
+def survey(disk: Disk, root: str) -> Contents:
+    sizes = {one: count_bytes(disk, f"{root}/{FOLDER}/{one}") for one in list_names(disk, root)}
+    logs = (one for one in sizes if one.startswith(_REPLACED) or f".{OUTDATED}." in one)
+    groups = frozenset(group for group, _ in list_logs(disk, root))
+    outdated = tuple(list_outdated(disk, root))
+    return Contents(
+        tuple(sizes), sum(sizes.values()), sum(map(sizes.__getitem__, logs)), groups, outdated
+    )
 
 
 def list_outdated(disk: Disk, root: str) -> list[tuple[str, str]]:
@@ -23,14 +54,19 @@ def list_outdated(disk: Disk, root: str) -> list[tuple[str, str]]:
     return [(one[0], f"{root}/{FOLDER}/{''.join(one)}") for _, one in found]
 
 
-def count_bytes(disk: Disk, path: str) -> int:
-    """Returns the size of a log's files."""
-    return sum(disk.size_of(f"{path}/{name}") for name in _list(disk, path))
+def count_bytes(disk: Disk, path: str, depth: int = _MAX_DEPTH) -> int:
+    """Returns the size of a file or a folder. An administrator may delete files meanwhile."""
+    if depth and (names := _list(disk, path)):
+        return sum(count_bytes(disk, f"{path}/{name}", depth - 1) for name in names)
+    try:
+        return disk.size_of(path)
+    except FileNotFoundError:
+        return 0
 
 
 def list_logs(disk: Disk, root: str) -> list[tuple[str, str]]:
     """Returns the Raft group and the path of each log."""
-    names = (name for name in _list(disk, f"{root}/{FOLDER}") if name.startswith("node-"))
+    names = (name for name in _list(disk, f"{root}/{FOLDER}") if name.startswith(_REPLACED))
     folders = (f"{root}/{FOLDER}/{name}/groups" for name in names)
     whole = [(group, f"{folder}/{group}") for folder in folders for group in _list(disk, folder)]
     found = whole + list_outdated(disk, root)

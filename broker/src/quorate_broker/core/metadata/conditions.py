@@ -23,6 +23,9 @@ class Trouble(enum.StrEnum):
     """The kinds of conditions. Each value is also the kind of a finding in the Admin API."""
 
     REPLICA_OFFLINE = "replica_offline"
+    REPLICA_DAMAGED = "replica_damaged"
+    RETIRED_FILES = "retired_files"
+    RETIRED_LOGS = "retired_logs"
 
 
 class Condition(msgspec.Struct, frozen=True, omit_defaults=True):

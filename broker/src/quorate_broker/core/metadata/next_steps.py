@@ -7,6 +7,8 @@ are part of the Admin API. Read next: `interfaces.admin.findings`.
 from __future__ import annotations
 
 import enum
+from collections.abc import Iterable
+from typing import Final
 
 import msgspec
 
@@ -23,6 +25,10 @@ class Remedy(enum.StrEnum):
     REPAIR_DISK = "repair_disk"
     ENLARGE_DISK = "enlarge_disk"
     FREE_SPACE = "free_space"
+    MOVE_RETIRED = "move_retired"
+    DELETE_RETIRED = "delete_retired"
+    DELETE_RECORDS = "delete_records"
+    TRUNCATE_LOG = "truncate_log"
     ADD_BROKER = "add_broker"
     SET_RACK = "set_rack"
     SET_CLOCK = "set_clock"
@@ -41,6 +47,30 @@ class Remedy(enum.StrEnum):
     CHECK_STORE = "check_store"
     TAKE_STORE = "take_store"
     READ_LOG = "read_log"
+
+
+class Loss(enum.IntEnum):
+    """What a step can destroy."""
+
+    NOTHING = 0
+    COPIES = 1
+    """Replicas or disks, whose records the cluster should have elsewhere."""
+    SOME_RECORDS = 2
+    ALL_RECORDS = 3
+
+
+LOSSES: Final = {
+    Remedy.START_EMPTY: Loss.COPIES,
+    Remedy.DECOMMISSION: Loss.COPIES,
+    Remedy.LOWER_REPLICATION: Loss.COPIES,
+    Remedy.DELETE_RETIRED: Loss.COPIES,
+    Remedy.DELETE_RECORDS: Loss.SOME_RECORDS,
+    Remedy.TRUNCATE_LOG: Loss.SOME_RECORDS,
+    Remedy.TAKE_STORE: Loss.SOME_RECORDS,
+    Remedy.RECOVER: Loss.SOME_RECORDS,
+    Remedy.BEGIN_EMPTY: Loss.ALL_RECORDS,
+}
+"""All other steps destroy nothing."""
 
 
 class Severity(enum.StrEnum):
@@ -63,6 +93,11 @@ class Step(msgspec.Struct, frozen=True):
     brokers: tuple[int, ...] = ()
     topics: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
+
+
+def in_safe_order(steps: Iterable[Step]) -> tuple[Step, ...]:
+    """Drop repeated steps, and let no step come before one that destroys less."""
+    return tuple(sorted(dict.fromkeys(steps), key=lambda one: LOSSES.get(one.action, Loss.NOTHING)))
 
 
 class Finding(msgspec.Struct, frozen=True):

@@ -13,28 +13,28 @@ from quorate_broker.features.balancing.rules.status import (
     Cause,
     Goal,
 )
-from quorate_broker.interfaces.admin.findings import rules, steps
+from quorate_broker.interfaces.admin.findings import reported, rules, steps
 from quorate_broker.interfaces.admin.shapes import HIGH_DISK_USAGE
 from quorate_broker.interfaces.admin.view import Overview
 from quorate_broker.shared.config import Settings
 
 MAX_PROBLEMS = 10
 CONTINUES = steps.wait("The balancer continues by itself.")
-_MORE_SPACE = (Remedy.ENLARGE_DISK, Remedy.FREE_SPACE)
+_FREE = (Remedy.FREE_SPACE, Remedy.DELETE_RECORDS)
 _MAKE_ABLE = (Remedy.START_BROKER, Remedy.REPAIR_DISK, Remedy.ENLARGE_DISK)
 _BY_CAUSE: dict[str, tuple[Remedy, ...]] = {
     Cause.ABSENT: (Remedy.START_BROKER, Remedy.REPAIR_DISK),
     Cause.OUT_OF_SYNC: (Remedy.START_BROKER, Remedy.REPAIR_DISK, Remedy.RESTART_BROKER),
     Cause.NO_MAJORITY: (Remedy.START_BROKER, Remedy.REPAIR_DISK, Remedy.RECOVER),
     Cause.LOST_DISK: (Remedy.START_EMPTY, Remedy.DECOMMISSION),
-    Cause.NO_ROOM: (Remedy.START_BROKER, Remedy.ADD_BROKER, Remedy.FREE_SPACE, Remedy.RECOMMISSION),
+    Cause.NO_ROOM: (Remedy.START_BROKER, Remedy.ADD_BROKER, *_FREE, Remedy.RECOMMISSION),
     Cause.NO_TARGET: (*_MAKE_ABLE, Remedy.END_MAINTENANCE, Remedy.ADD_BROKER),
     Cause.TOO_FEW_BROKERS: (Remedy.ADD_BROKER, Remedy.LOWER_REPLICATION, Remedy.RECOMMISSION),
     Cause.PINNED: (Remedy.UNPIN, Remedy.ENLARGE_DISK),
     Cause.MAINTENANCE: (Remedy.END_MAINTENANCE,),
     Cause.STALLED_COPY: (Remedy.RAISE_THROTTLE, *_MAKE_ABLE, Remedy.CANCEL_MOVES),
     Cause.RACKS: (Remedy.SET_RACK,),
-    Cause.DISK_FULL: (*_MORE_SPACE, Remedy.ADD_BROKER),
+    Cause.DISK_FULL: (*steps.MORE_SPACE, Remedy.ADD_BROKER),
 }
 
 
@@ -52,7 +52,7 @@ def explain(status: BalancerStatus, overview: Overview, settings: Settings) -> I
     for load in status.brokers:
         if (load.disk_used_percent or 0) > 100 * HIGH_DISK_USAGE and load.node_id not in full:
             message = f"The disk of broker {load.node_id} is almost full."
-            ways = tuple(steps.make(settings, one, [load.node_id]) for one in _MORE_SPACE)
+            ways = tuple(steps.make(settings, one, [load.node_id]) for one in steps.MORE_SPACE)
             yield Finding("disk_full", Severity.PROBLEM, message, ways)
     advised = (one for one in status.moves if one.state == "advised" and not one.goal.is_load)
     if status.mode == "advise" and (move := next(advised, None)):
@@ -93,4 +93,5 @@ def _list_steps(problem: BalancerProblem, overview: Overview, settings: Settings
         if subjects.get(action, True) and (problem.topics or action is not Remedy.UNPIN):
             brokers = subjects.get(action, problem.brokers)
             found.append(steps.make(settings, action, brokers, problem.topics, remaining))
-    return found or [steps.make(settings, Remedy.READ_LOG, problem.brokers)]
+    found = found or [steps.make(settings, Remedy.READ_LOG, problem.brokers)]
+    return [*reported.complete_steps(found, overview, settings)]

@@ -11,7 +11,7 @@ import functools
 import uuid
 from collections.abc import Callable, Mapping
 
-from quorate_broker.core.metadata.image import Topic
+from quorate_broker.core.metadata.image import Image, PartitionInfo, Topic
 from quorate_broker.shared.bounded_map import BoundedMap
 
 METADATA_TOPIC = uuid.UUID(int=1)
@@ -22,6 +22,16 @@ MAX_DELETED = 1_000
 
 Topics = Mapping[uuid.UUID, Topic]
 _parse_id = functools.lru_cache(maxsize=1_024)(uuid.UUID)
+
+
+def find_partition(image: Image, group: str) -> tuple[Topic, PartitionInfo] | None:
+    """Return a Raft group's partition, if its topic exists."""
+    spelled, _, index = group.rpartition("-")
+    try:
+        topic = image.topics_by_id[_parse_id(spelled)]
+        return topic, topic.partitions[int(index)]
+    except (ValueError, LookupError):
+        return None
 
 
 class GroupNames:

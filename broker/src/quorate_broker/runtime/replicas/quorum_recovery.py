@@ -31,7 +31,6 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
-from quorate_broker.core.log.errors import CorruptLogError
 from quorate_broker.core.log.log import Log
 from quorate_broker.core.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.core.log.segments.layout import Prefix
@@ -51,7 +50,6 @@ from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition import partition as partitions
 from quorate_broker.core.partition import snapshot
 from quorate_broker.core.partition.derived_state import DerivedState
-from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.messages import HardState, Peer
 from quorate_broker.interfaces.net.peers.peers import PeerLost
@@ -59,6 +57,7 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.events.event_log import Kind
 from quorate_broker.runtime.membership import formation
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, group_name
+from quorate_broker.runtime.replicas.replica_recovery import is_damage
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -127,7 +126,7 @@ async def _build_survey(parts: BrokerComponents) -> Survey:
         for info in topic.partitions
         if me in info.holders and (group := group_name(topic.id, info.index)) not in held
     }
-    failed = missing & parts.replica_manager.unopened
+    failed = missing & parts.replica_manager.unopened.keys()
     held.update({group: quorum_loss.unreadable_replica(group) for group in failed})
     opening = len(missing) - len(failed)
     kept = tuple(_describe_retired(group, found) for group, found in retired.items())
@@ -165,6 +164,7 @@ def _describe_replica(partition: partitions.Partition) -> ReplicaState:
         replica.state.members,
         votes=is_readable and not replica.state.is_lost,
         is_readable=is_readable,
+        is_offline=replica.error is not None and not is_damage(replica.error),
     )
 
 
@@ -228,7 +228,7 @@ def _find_remote_log(
 async def _recover_replica(
     parts: BrokerComponents, partition: partitions.Partition, step: Step, remote: RemoteLog
 ) -> bool:
-    if isinstance(partition.replica.error, CorruptReplica | CorruptLogError):
+    if partition.replica.error is not None and is_damage(partition.replica.error):
         try:
             await parts.replica_manager.reopen(partition, set_aside=True)
         except OSError as error:

@@ -169,12 +169,15 @@ class ReplicaManager:
         self._sees_store = False
         self._folders = asyncio.Lock()
         """Held while a replica's directory is removed or reopened."""
-        self.unopened: set[str] = set()
+        self.unopened: dict[str, OSError] = {}
         """The groups whose logs could not be opened in the last attempt."""
+        self._failed: dict[str, Partition] = {}
+        self.has_failed = asyncio.Event()
+        """Set when a replica has failed or was not opened. `offline_replicas` waits for it."""
         self.has_retired = asyncio.Event()
         """Set when a log has moved to retired/. `retired_logs` waits for it."""
-        self.outdated_bytes = 0
-        """The size of the logs in retired/ that `retired_logs` has yet to delete."""
+        self.retired_log_bytes = 0
+        """The size of the outdated logs and replaced disks in retired/."""
         self._retired: dict[str, Log] = {}
         """The closed logs that `read_retired` has read, by path."""
         self._early: dict[str, list[tuple[Peer, Message]]] = {}
@@ -229,6 +232,11 @@ class ReplicaManager:
         wanted = self._wanted.get(partition.group)
         return wanted is not None and (wanted.is_internal or wanted.topic_id == METADATA_TOPIC)
 
+    def list_failures(self) -> list[tuple[str, BaseException]]:
+        """Return the group and the error of each replica that is offline or not opened."""
+        errors = ((group, one.replica.error) for group, one in self._failed.items())
+        return [*self.unopened.items(), *((group, one) for group, one in errors if one)]
+
     def set_write_caching(self, topics: Mapping[uuid.UUID, WriteCaching]) -> None:
         """Enable write caching for these topics, and disable it for all others."""
         if topics == self._write_caching:
@@ -258,8 +266,10 @@ class ReplicaManager:
         disk = self._parts.disk
         recovered = await self._parts.disks.call(lambda: run_all_steps(disk, list(steps)))
         for each, opened in zip(wanted, recovered, strict=True):
-            change = self.unopened.add if isinstance(opened, OSError) else self.unopened.discard
-            change(group_name(each.topic_id, each.index))
+            self.unopened.pop(group := group_name(each.topic_id, each.index), None)
+            if isinstance(opened, OSError):
+                self.unopened[group] = opened
+                self.has_failed.set()
         return [
             opened if isinstance(opened, OSError) else self._add_partition(each, opened)
             for each, opened in zip(wanted, recovered, strict=True)
@@ -364,6 +374,7 @@ class ReplicaManager:
         partition = self._partitions.pop(group, None)
         self._by_place.pop((topic_id.int, index), None)
         self._wanted.pop(group, None)
+        self._failed.pop(group, None)
         if partition is not None:
             self.scheduler.remove(partition)
             partition.close()
@@ -376,11 +387,13 @@ class ReplicaManager:
         empty log instead. With `source`, continue with that log in retired/.
 
         The `Partition` object stays the same and gets a new replica. Returns False if the partition
-        was removed meanwhile.
+        was removed or recovered meanwhile.
         """
         async with self._folders:
             wanted = self._wanted.get(partition.group)
             if wanted is None or self._partitions.get(partition.group) is not partition:
+                return False
+            if partition.replica.error is None:
                 return False
             await partition.settled()
             await self._close_logs(partition)
@@ -398,6 +411,7 @@ class ReplicaManager:
             recover = lambda: run_steps(self._parts.disk, self._recovery_steps(wanted))  # noqa: E731
             replica = await self._parts.disks.call(recover)
             partition.replace_replica(replica)
+            self._failed.pop(partition.group, None)
             partition.report_failure()
             return True
 
@@ -535,6 +549,8 @@ class ReplicaManager:
 
     def partition_failed(self, partition: Partition, error: Exception) -> None:
         self.event_log.report(Kind.OFFLINE, partition.group, f"replica offline: {error}")
+        self._failed[partition.group] = partition
+        self.has_failed.set()
         self._listener.partition_failed(partition, error)
 
 

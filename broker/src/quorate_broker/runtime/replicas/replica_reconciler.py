@@ -33,7 +33,7 @@ from quorate_broker.core.raft.progress import NEVER_MS
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.events.event_log import Kind
-from quorate_broker.runtime.replicas import interrupted_transactions, replica_removal, retired_logs
+from quorate_broker.runtime.replicas import interrupted_transactions, replica_removal
 from quorate_broker.runtime.replicas.replica_manager import (
     METADATA_GROUP,
     METADATA_TOPIC,
@@ -122,11 +122,6 @@ class ReplicaReconciler:
         return self._datadir.groups()
 
     async def run(self) -> None:
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(retired_logs.remove_when_replicated(self._parts, self._datadir))
-            await self._reconcile()
-
-    async def _reconcile(self) -> None:
         folders = await self._disks.call(self._list_folders)
         self._unknown = {key for key in folders if key[0] != METADATA_TOPIC}
         while True:

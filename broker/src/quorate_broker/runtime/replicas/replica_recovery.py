@@ -9,10 +9,12 @@ The recovery depends on the cause of the failure:
 - Corrupt data: the directory is moved to retired/, and the replica copies the leader's log from
   scratch. This requires another replica, and happens at most once in ten minutes.
 - An outdated log (`raft.purges`): the same, as often as needed. `retired_logs` deletes the old log.
-- Any other I/O error, or a bug: the replica stays offline until the broker restarts.
+- Any other I/O error: the log is reopened in the same way, which is all that a restart would do.
+  The pause before each attempt doubles while the error returns.
+- A bug: the replica stays offline until the broker restarts.
 
 If the journal that stores Raft terms and votes fails, nothing is recovered and the broker stops.
-Read next: `replica_manager`.
+The same applies to other I/O errors of the metadata log. Read next: `offline_replicas`.
 """
 
 from __future__ import annotations
@@ -26,17 +28,25 @@ from quorate_broker.core.log.errors import OUTDATED, CorruptLogError
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.runtime.events.event_log import Kind
-from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, ReplicaManager
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.shared.clock import Clock
 
 DESCRIPTOR_WAIT_S = 1.0
+FIRST_PAUSE_MS = 1_000
+MAX_PAUSE_MS = 30_000
+"""A replica that has stayed online for twice this time begins with the first pause again."""
 MIN_REOPEN_INTERVAL_MS = 30_000
 """If a log fails on a full disk twice within this time, it waits for free space before it is
 reopened. The wait lasts at most this long."""
 MIN_REFILL_INTERVAL_MS = 10 * 60 * 1000
 """A replica that is corrupted again within this time stays offline, because the cause is likely to
 persist."""
+
+
+def is_damage(error: BaseException) -> bool:
+    """Whether the log's contents are at fault, so that opening it again would not help."""
+    return isinstance(error, CorruptReplica | CorruptLogError)
 
 
 class ReplicaRecovery:
@@ -58,6 +68,8 @@ class ReplicaRecovery:
         self._refilled_ms: dict[str, int] = {}
         self._opened_ms: dict[str, int] = {}
         """The time at which each replica was last reopened after a full disk."""
+        self._pauses: dict[str, tuple[int, int]] = {}
+        """The length and the end of each replica's last pause after an I/O error."""
 
     def schedule(self, partition: Partition, error: BaseException) -> bool:
         """Schedule the recovery of a replica if possible, and return whether it was scheduled."""
@@ -69,7 +81,14 @@ class ReplicaRecovery:
             loop = asyncio.get_running_loop()
             loop.call_later(DESCRIPTOR_WAIT_S, self._queue.put_nowait, (partition, False))
             return True
-        if not isinstance(error, CorruptReplica | CorruptLogError):
+        if isinstance(error, OSError) and partition.group != METADATA_GROUP:
+            self._opened_ms.pop(partition.group, None)
+            pause_s = self._next_pause_ms(partition) / 1000
+            asyncio.get_running_loop().call_later(
+                pause_s, self._queue.put_nowait, (partition, False)
+            )
+            return True
+        if not is_damage(error):
             return False
         if str(error) == OUTDATED:
             self._queue.put_nowait((partition, True))
@@ -79,6 +98,14 @@ class ReplicaRecovery:
         self._refilled_ms[partition.group] = self._clock.monotonic_ms()
         self._queue.put_nowait((partition, True))
         return True
+
+    def _next_pause_ms(self, partition: Partition) -> int:
+        now_ms = self._clock.monotonic_ms()
+        last_ms, ended_ms = self._pauses.get(partition.group, (0, now_ms))
+        is_repeated = now_ms - ended_ms < 2 * MAX_PAUSE_MS
+        pause_ms = min(MAX_PAUSE_MS, max(FIRST_PAUSE_MS, 2 * last_ms * is_repeated))
+        self._pauses[partition.group] = pause_ms, now_ms + pause_ms
+        return pause_ms
 
     def _was_refilled_recently(self, partition: Partition) -> bool:
         last_ms = self._refilled_ms.get(partition.group)
@@ -115,6 +142,8 @@ class ReplicaRecovery:
                     continue
                 self._report(Kind.NOT_OPENED, partition, f"replica cannot be reopened: {error}")
                 if error.errno not in FULL:
+                    if not is_corrupt:  # each attempt at a quarantine would leave another folder
+                        self.schedule(partition, error)
                     return
                 has_space = False
                 continue

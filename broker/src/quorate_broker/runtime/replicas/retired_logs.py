@@ -1,5 +1,8 @@
-"""Deletes the outdated logs in retired/ once their partitions are fully replicated without them.
+"""Watches the folder retired/ of the data directory.
 
+An outdated log is deleted once its partition is fully replicated without it. All other files wait
+for the administrator, because the broker cannot prove that the cluster has all their records. The
+broker reports them as a condition when they crowd the disk, or when a partition needs them.
 Read next: `log.retired`, and `raft.purges` for the reason why a log becomes outdated.
 """
 
@@ -10,36 +13,99 @@ import contextlib
 import logging
 import uuid
 
-from quorate_broker.core.log.datadir import DataDir
+from quorate_broker.core.log import reserve, retired
+from quorate_broker.core.log.disk import Disk
+from quorate_broker.core.metadata.conditions import Condition, Trouble
+from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.replicas import group_names
+from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 
 log = logging.getLogger("quorate_broker.node.replicas.retired_logs")
 
-INTERVAL_S = 5.0
+INTERVAL_S = 2.0
+SURVEY_INTERVAL_MS = 30_000
+"""How often all files are measured while they crowd the disk. Otherwise that happens only when the
+names in retired/ change."""
 
 
-async def remove_when_replicated(parts: BrokerComponents, datadir: DataDir) -> None:
-    """The background task. It sleeps while there is no outdated log."""
-    has_retired = parts.replica_manager.has_retired
-    while True:
-        has_retired.clear()
-        try:
-            found = await parts.disks.call(datadir.list_outdated)
-            parts.replica_manager.outdated_bytes = sum(size for _, _, size in found)
-            for group, path, _ in found:
-                if not _is_needed(parts, group):
-                    await _remove(parts, datadir, group, path)
-        except OSError as error:
-            log.warning("An outdated log in %s was not deleted: %s", datadir.path, error)
-            found = []
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(INTERVAL_S if found else None):
-                await has_retired.wait()
+class RetiredLogs:
+    """`run` is the background task. It sleeps while retired/ is empty."""
 
+    def __init__(self, parts: BrokerComponents, disk: Disk, disk_space: DiskSpaceMonitor) -> None:
+        self._parts = parts
+        self._disk = disk
+        self._disk_space = disk_space
+        self._root = parts.settings.data_dir
+        self._contents = retired.Contents()
+        self._survey_due_ms = 0
 
-async def _remove(parts: BrokerComponents, datadir: DataDir, group: str, path: str) -> None:
-    await parts.disks.call(lambda: datadir.remove_retired(path))
-    log.info("%s: deleted the outdated log %s", parts.replica_manager.names(group), path)
+    async def run(self) -> None:
+        has_retired = self._parts.replica_manager.has_retired
+        while True:
+            has_changed = has_retired.is_set()
+            has_retired.clear()
+            try:
+                await self._survey(has_changed)
+                await self._remove_outdated()
+                is_idle = not self._contents.names
+            except OSError as error:
+                log.warning("The files in %s/retired cannot be managed: %s", self._root, error)
+                is_idle = False
+                await asyncio.sleep(SURVEY_INTERVAL_MS / 1000)
+            self._report_last_copies()
+            self._report_size()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(None if is_idle else INTERVAL_S):
+                    await has_retired.wait()
+
+    async def _survey(self, has_changed: bool) -> None:
+        parts, now_ms = self._parts, self._parts.clock.monotonic_ms()
+        names = await parts.disks.call(lambda: retired.list_names(self._disk, self._root))
+        is_due = self._is_crowded() and now_ms >= self._survey_due_ms
+        if has_changed or is_due or names != self._contents.names:
+            self._contents = await parts.disks.call(lambda: retired.survey(self._disk, self._root))
+            self._survey_due_ms = now_ms + SURVEY_INTERVAL_MS
+            parts.replica_manager.retired_log_bytes = self._contents.log_bytes
+        if names and not self._disk_space.is_measured:
+            await self._disk_space.measure()
+
+    async def _remove_outdated(self) -> None:
+        for group, path in self._contents.outdated:
+            if not _is_needed(self._parts, group):
+                await self._remove(group, path)
+
+    async def _remove(self, group: str, path: str) -> None:
+        await self._parts.disks.call(lambda: self._disk.rmtree(path))
+        log.info("%s: deleted the outdated log %s", self._parts.replica_manager.names(group), path)
+        self._parts.replica_manager.has_retired.set()
+
+    def _is_crowded(self) -> bool:
+        """Whether the disk could not take as many bytes again, as copying the logs would need."""
+        size, space = self._contents.size_bytes, self._disk_space
+        return size >= space.reserve_bytes and space.has_less(reserve.TO_START, size)
+
+    def _report_size(self) -> None:
+        if self._is_crowded():
+            size = self._contents.size_bytes
+            percent = max(1, round(100 * size / max(1, size, self._disk_space.total_bytes)))
+            reason = f"{self._root}/{retired.FOLDER} takes {percent}% of the disk"
+            self._parts.conditions.report(Condition(Trouble.RETIRED_FILES, reason))
+        else:
+            self._parts.conditions.clear(Trouble.RETIRED_FILES)
+
+    def _report_last_copies(self) -> None:
+        parts, image, paths = self._parts, self._parts.controller.image, []
+        for group in self._contents.groups:
+            has_leader = parts.leaders.get(group).leader_id != NO_LEADER
+            found = None if has_leader else group_names.find_partition(image, group)
+            if found and found[1].needs_recovery(image.members):
+                paths.append(f"{found[0].name}/{found[1].index}")
+        if paths:
+            folder = f"{self._root}/{retired.FOLDER}"
+            parts.conditions.report(Condition(Trouble.RETIRED_LOGS, folder, (), (*sorted(paths),)))
+        else:
+            parts.conditions.clear(Trouble.RETIRED_LOGS)
 
 
 def _is_needed(parts: BrokerComponents, group: str) -> bool:

@@ -312,8 +312,8 @@ class _Report:
             log.error(
                 "Disk space is low: %d MiB free on %s, %d MiB reserved (storage.min.free.bytes). "
                 "Broker %d rejects produce requests (KAFKA_STORAGE_ERROR) until space is free; "
-                "fetch requests and retention continue. Delete topics, lower their retention.ms "
-                "or retention.bytes, remove other files, or enlarge the disk",
+                "fetch requests and retention continue. Enlarge the disk, or move other files "
+                "off it. `quorate status` lists all steps, and names old files in retired/",
                 free,
                 self._path,
                 reserved,

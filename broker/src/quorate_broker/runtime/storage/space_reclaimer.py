@@ -11,7 +11,7 @@ in this order:
 
 Steps 2 and 4 never delete records from the object store. They count the replicas that are still
 moving to this broker, or have already left it, as free space, so a move never causes a deletion.
-The same applies to an outdated log that is kept while its partition is copied again.
+The same applies to the outdated logs and replaced disks in retired/ (`retired_logs`).
 
 A broker monitors only its own disk. Records are deleted from all replicas, even from replicas on
 disks with enough space, because a partition's log starts at the same offset everywhere.
@@ -129,7 +129,7 @@ class SpaceReclaimer:
         """How much to delete at the cost of records, or 0 if only moves make the space scarce."""
         parts, disk = self._parts, self._disk_space
         me = Member(parts.peers.me.node_id, parts.peers.me.incarnation)
-        moving_bytes = parts.replica_manager.outdated_bytes + sum(
+        moving_bytes = parts.replica_manager.retired_log_bytes + sum(
             one.state.size_bytes
             for topic in parts.controller.image.topics.values()
             for info in topic.partitions

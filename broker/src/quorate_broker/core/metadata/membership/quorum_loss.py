@@ -8,6 +8,7 @@ partition's group:
     complete     there is no quorum, but a replica has all acknowledged records
     incomplete   the newest acknowledged records may be on lost disks only
     lost         no replica is left
+    offline      a replica whose files may be intact is offline; a recovery leaves the group alone
 
 A `complete` or `incomplete` group is recovered from the replica with the highest (last term, last
 index); `raft.quorum_recovery` explains why. A log in a broker's folder retired/ is used
@@ -47,6 +48,8 @@ class ReplicaState(msgspec.Struct, frozen=True, array_like=True):
     """Whether the replica can vote: its data is intact, and it has lost none of its entries."""
     is_readable: bool = True
     """False if the replica's disk has failed or its data is damaged."""
+    is_offline: bool = False
+    """Whether it is unreadable although no damage was found, so that it may come back whole."""
 
     @property
     def has_anything(self) -> bool:
@@ -75,7 +78,9 @@ def _era(term: int) -> int:
 
 def unreadable_replica(group: str) -> ReplicaState:
     """A replica whose log cannot be opened."""
-    return ReplicaState(group, 0, 0, -1, 0, 0, Membership(), votes=False, is_readable=False)
+    return ReplicaState(
+        group, 0, 0, -1, 0, 0, Membership(), votes=False, is_readable=False, is_offline=True
+    )
 
 
 class Recoverability(enum.StrEnum):
@@ -85,6 +90,7 @@ class Recoverability(enum.StrEnum):
     COMPLETE = "complete"
     INCOMPLETE = "incomplete"
     LOST = "lost"
+    OFFLINE = "offline"
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +157,14 @@ def add_retired(found: GroupAssessment, retired: Mapping[int, ReplicaState]) -> 
     return GroupAssessment(Recoverability.INCOMPLETE, best, found.remaining, retired[best])
 
 
+def spare_offline(found: GroupAssessment) -> GroupAssessment:
+    """Give up no records while a running broker may still have them."""
+    would_lose = found.recoverability in (Recoverability.INCOMPLETE, Recoverability.LOST)
+    if would_lose and any(one.is_offline for one in found.remaining.values()):
+        return GroupAssessment(Recoverability.OFFLINE, remaining=found.remaining)
+    return found
+
+
 def log_position(held: ReplicaState) -> tuple[int, int, bool]:
     """The sort key of replicas. A group is recovered from the replica with the highest key."""
     return held.last_term, held.last_index, held.votes
@@ -172,7 +186,7 @@ class Partition:
     @property
     def kept_records(self) -> int | None:
         """The number of offsets on disk after a recovery, or None if the partition needs none."""
-        if self.assessment.recoverability is Recoverability.WHOLE:
+        if self.assessment.recoverability in (Recoverability.WHOLE, Recoverability.OFFLINE):
             return None
         source = self.assessment.source
         return 0 if source is None else source.end_offset - source.start_offset
@@ -181,7 +195,7 @@ class Partition:
     def lost_records(self) -> int | None:
         """The number of offsets that were certainly acknowledged, and that a recovery would give
         up. More may have been acknowledged after the last announcement. None means unknown."""
-        if self.assessment.recoverability in (Recoverability.WHOLE, Recoverability.COMPLETE):
+        if self.assessment.recoverability not in (Recoverability.INCOMPLETE, Recoverability.LOST):
             return 0
         extent, source = self.extent, self.assessment.source
         if extent is None or (source is not None and _era(source.last_term) > _era(extent.term)):
@@ -257,7 +271,7 @@ def assess_cluster(
 
     def assess(topic: Topic, info: PartitionInfo) -> Partition:
         group = name_of(topic.id, info.index)
-        result = add_retired(assessment(group), answers.retired.get(group, {}))
+        result = add_retired(spare_offline(assessment(group)), answers.retired.get(group, {}))
         extent = answers.extents.get(group)
         return Partition(
             topic.name, info.index, group, info.replicas, result, is_tiered(topic), extent

@@ -108,6 +108,11 @@ class PartitionInfo:
         """Whether at least half of the voters were on disks that have left the cluster."""
         return 2 * sum(one in members for one in self.voters) <= len(self.voters)
 
+    def needs_recovery(self, members: Collection[Member]) -> bool:
+        """Like `has_lost_majority`, but one of two voters can win an election by itself."""
+        has_partner = len(self.voters) == 2 and any(one in members for one in self.voters)
+        return self.has_lost_majority(members) and not has_partner
+
     def apply(self, change: Change) -> PartitionInfo:
         """Returns the assignment after the change."""
         match change:

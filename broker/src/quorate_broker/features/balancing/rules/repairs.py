@@ -101,7 +101,7 @@ def relieve_new_disks(plan: Plan) -> Steps:
         for node_id in sorted(rebuilt.intersection(one.replicas)):
             if plan.keeps_reserves(node_id, 0, reserve.TO_REBUILD):
                 continue
-            reason = f"The new disk of broker {node_id} is too small for its replicas."
+            reason = f"The new disk of broker {node_id} has too little free space for its replicas."
             if one.is_pinned:
                 plan.report(goal, Cause.PINNED, f"{reason} {PINNED}", (node_id,), one)
             elif not (takers := plan.find_takers(one, goal)):

@@ -5,11 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from quorate_broker.core.metadata.conditions import Condition, Trouble
-from quorate_broker.core.metadata.next_steps import Finding, Remedy, Severity, Step
+from quorate_broker.core.metadata.next_steps import Finding, Remedy, Severity, Step, in_safe_order
 from quorate_broker.interfaces.admin.findings import steps
 from quorate_broker.interfaces.admin.view import Overview
 from quorate_broker.shared.config import Settings
@@ -36,10 +38,28 @@ MEANINGS: Final[dict[str, Meaning]] = {
     Trouble.REPLICA_OFFLINE: Meaning(
         Severity.PROBLEM,
         "Broker {broker} has taken replicas offline, and keeps their files: {reason}.",
-        (Remedy.REPAIR_DISK, Remedy.RESTART_BROKER),
+        (Remedy.REPAIR_DISK, Remedy.RESTART_BROKER, Remedy.START_EMPTY),
         is_cause=True,
     ),
+    Trouble.REPLICA_DAMAGED: Meaning(
+        Severity.PROBLEM,
+        "Broker {broker} has taken damaged replicas offline, and keeps their files: {reason}.",
+        (Remedy.REPAIR_DISK, Remedy.RESTART_BROKER, Remedy.TRUNCATE_LOG),
+        is_cause=True,
+    ),
+    Trouble.RETIRED_FILES: Meaning(
+        Severity.RISK,
+        "Old files crowd the disk of broker {broker}: {reason}.",
+        (Remedy.MOVE_RETIRED, Remedy.ENLARGE_DISK, Remedy.DELETE_RETIRED),
+    ),
+    Trouble.RETIRED_LOGS: Meaning(
+        Severity.PROBLEM,
+        "Broker {broker} has old logs of partitions that have lost their majority, in {reason}. "
+        "A recovery continues with these logs, so leave them there.",
+        (Remedy.RECOVER,),
+    ),
 }
+_CLEAR_RETIRED: Final = (Remedy.MOVE_RETIRED, Remedy.DELETE_RETIRED)
 _OF_LATER_VERSION: Final = Meaning(
     Severity.PROBLEM, "Broker {broker} reports: {reason}.", (Remedy.READ_LOG,)
 )
@@ -64,6 +84,40 @@ def find_explained(overview: Overview) -> set[int]:
     """The brokers whose absence a condition explains."""
     explaining = (one for _, one, meaning in _list(overview) if meaning.explains_absence)
     return {node_id for one in explaining for node_id in one.brokers}
+
+
+def find(overview: Overview, kind: Trouble) -> dict[int, Condition]:
+    """The conditions of one kind, by the broker that reports them."""
+    return {node_id: one for node_id, one, _ in _list(overview) if one.kind == kind}
+
+
+def complete_steps(
+    ways: Sequence[Step], overview: Overview, settings: Settings
+) -> tuple[Step, ...]:
+    """Return the steps in their final order. Whoever needs space begins with retired/, unless a
+    recovery may need that folder."""
+    if crowded := _find_crowded(ways, overview):
+        move, delete = (steps.make(settings, one, crowded) for one in _CLEAR_RETIRED)
+        ways = [move, *ways, delete]
+    if overview.unavailable_partitions or overview.controller_id < 0:
+        ways = [one for one in ways if one.action not in _CLEAR_RETIRED]
+    return in_safe_order(ways)
+
+
+def complete(finding: Finding, overview: Overview, settings: Settings) -> Finding:
+    """Like `complete_steps`. A finding about a disk also names the old files on it."""
+    message = finding.message
+    if finding.kind == "disk_full" or finding.kind.startswith("balancer_"):
+        for node_id, one in _find_crowded(finding.steps, overview).items():
+            message += f" On broker {node_id}, {one.reason}."
+    return replace(
+        finding, message=message, steps=complete_steps(finding.steps, overview, settings)
+    )
+
+
+def _find_crowded(ways: Sequence[Step], overview: Overview) -> dict[int, Condition]:
+    short = {node_id for one in ways if one.action in steps.MORE_SPACE for node_id in one.brokers}
+    return {i: one for i, one in find(overview, Trouble.RETIRED_FILES).items() if i in short}
 
 
 def _list(overview: Overview) -> Iterator[tuple[int, Condition, Meaning]]:

@@ -8,14 +8,21 @@ follows from another one repeats the steps of its cause. Read next: `reported`, 
 from __future__ import annotations
 
 import functools
+import itertools
 from collections.abc import Iterable, Iterator, Sequence
 
-from quorate_broker.core.metadata.image import Image
+from msgspec.structs import replace
+
+from quorate_broker.core.metadata.conditions import Trouble
+from quorate_broker.core.metadata.image import Image, PartitionInfo
 from quorate_broker.core.metadata.next_steps import Finding, Remedy, Severity, Step
 from quorate_broker.interfaces.admin.findings import failure_points, reported, steps
 from quorate_broker.interfaces.admin.view import BrokerInfo, Overview
 from quorate_broker.shared.config import Settings
+from quorate_broker.shared.text import counted
 
+EXAMINED_PARTITIONS = 1_000
+"""How many of the partitions without a leader are searched for a cause."""
 TAKE_STORE_HINT = "`quorate store take-ownership`"
 ELECTION = steps.wait("An election takes a few seconds.")
 CATCH_UP = steps.wait("Replicas catch up by themselves. Stop no broker until then.")
@@ -25,12 +32,13 @@ def diagnose(
     overview: Overview, image: Image, settings: Settings, others: Iterable[Finding] = ()
 ) -> tuple[Finding, ...]:
     """Return all findings, the most urgent first. `others` has those of features."""
-    rules = _Rules(overview, settings)
+    rules = _Rules(overview, image, settings)
     found = [*reported.explain(overview, settings)]
     found += [one for member in overview.members for one in rules.of_broker(member)]
     found += rules.of_partitions()
     found += failure_points.explain(overview, image, settings)
     found += [*rules.of_nodes(), *others]
+    found = [reported.complete(rules.restore_first(one), overview, settings) for one in found]
     order = list(Severity)
     return tuple(sorted(found, key=lambda one: order.index(one.severity)))
 
@@ -42,8 +50,10 @@ def needs_start(member: BrokerInfo) -> bool:
 
 
 class _Rules:
-    def __init__(self, overview: Overview, settings: Settings) -> None:
+    def __init__(self, overview: Overview, image: Image, settings: Settings) -> None:
         self._overview = overview
+        self._image = image
+        self._has_operator = bool(settings.pod_info_dir)
         self._step = functools.partial(steps.make, settings)
         self._speed_up = steps.speed_up(settings)
         self._reported_causes = reported.list_causes(overview, settings)
@@ -60,7 +70,7 @@ class _Rules:
             yield Finding("disk_hung", Severity.PROBLEM, message, repairs)
         elif member.disk_full:
             message = f"{name} rejects writes because its disk is full."
-            more_space = step(Remedy.ENLARGE_DISK, ids), step(Remedy.FREE_SPACE, ids)
+            more_space = tuple(step(one, ids) for one in steps.MORE_SPACE)
             yield Finding("disk_full", Severity.OUTAGE, message, more_space)
         elif member.lacks_metadata and self._overview.controller_id >= 0:
             checks = step(Remedy.REPAIR_DISK, ids), step(Remedy.RESTART_BROKER, ids)
@@ -76,9 +86,7 @@ class _Rules:
             resume = step(Remedy.END_MAINTENANCE, ids)
             yield Finding("maintenance", Severity.PROBLEM, message, (resume,))
         if member.membership_status == "draining":
-            keep = steps.wait("Keep the broker running until its replicas have moved.")
-            ways = keep, *self._speed_up, step(Remedy.RECOMMISSION, ids)
-            yield Finding("decommission", Severity.NOTE, f"{name} is being decommissioned.", ways)
+            yield self._of_decommission(member)
         elif member.filling and member.is_alive:
             ways = steps.wait("Clients can use the cluster meanwhile."), *self._speed_up
             message = f"{name} is receiving replicas from other brokers."
@@ -104,11 +112,64 @@ class _Rules:
             ways = joins, step(Remedy.REATTACH_DISK, ids), step(Remedy.RECOVER)
             return Finding("broker_not_admitted", Severity.PROBLEM, message, ways)
         actions = [Remedy.START_BROKER] * (not member.is_disk_given_up) + [Remedy.START_EMPTY]
+        found = [step(one, ids) for one in actions]
         if self._overview.controller_id >= 0 and member.membership_status != "draining":
-            actions.append(Remedy.DECOMMISSION)
+            found += self._give_up(member)
         lost = ", and its disk was declared lost" * member.is_disk_given_up
-        found = tuple(step(one, ids) for one in actions)
-        return Finding("broker_down", Severity.PROBLEM, f"{name} is down{lost}.", found)
+        return Finding("broker_down", Severity.PROBLEM, f"{name} is down{lost}.", tuple(found))
+
+    def _give_up(self, absent: BrokerInfo) -> list[Step]:
+        """The steps if a broker never returns. They include no decommission that cannot finish."""
+        ids = (absent.node_id,)
+        obstacle = None if self._has_operator else self._find_obstacle(absent)
+        if obstacle is None:
+            return [self._step(Remedy.DECOMMISSION, ids)]
+        why, step = obstacle
+        text = (
+            f"If broker {ids[0]} is gone for good, it cannot be decommissioned yet, because {why}."
+        )
+        return [Step(step.action, f"{text} {step.text}", ids, step.topics, step.command)]
+
+    def _of_decommission(self, member: BrokerInfo) -> Finding:
+        node_id, cancel = member.node_id, self._step(Remedy.RECOMMISSION, (member.node_id,))
+        if not member.is_alive and (obstacle := self._find_obstacle(member)):
+            message = f"The decommission of broker {node_id} cannot finish, because {obstacle[0]}."
+            return Finding("decommission", Severity.PROBLEM, message, (obstacle[1], cancel))
+        keep = steps.wait(
+            "Keep the broker running until its replicas have moved."
+            if member.is_alive
+            else "The other brokers copy its replicas from each other."
+        )
+        message, ways = (
+            f"Broker {node_id} is being decommissioned.",
+            (keep, *self._speed_up, cancel),
+        )
+        return Finding("decommission", Severity.NOTE, message, ways)
+
+    def _find_obstacle(self, absent: BrokerInfo) -> tuple[str, Step] | None:
+        """Why the replicas of an absent broker cannot move, with the step that changes this. The
+        balancer reports the obstacles of a running broker, whose internal topics can shrink."""
+        remaining = sum(
+            one is not absent and one.membership_status == "active" and not one.is_disk_given_up
+            for one in self._overview.members
+        )
+        topics = self._image.topics.values()
+        if any(len(info.wanted) > remaining for one in topics for info in one.partitions[:1]):
+            left = counted(remaining, "broker")
+            why = f"topics have more replicas than the {left} that would remain"
+            return why, self._step(Remedy.ADD_BROKER)
+        down = {one.node_id for one in self._overview.members if not one.is_alive}
+        for info in self._leaderless:
+            voters = {one.node_id for one in info.voters}
+            if absent.node_id in voters and 2 * len(voters & down) >= len(voters):
+                return "partitions have no majority without it", self._step(Remedy.RECOVER)
+        return None
+
+    @functools.cached_property
+    def _leaderless(self) -> list[PartitionInfo]:
+        paths = itertools.islice(self._overview.unavailable_partitions, EXAMINED_PARTITIONS)
+        places = ((self._image.topics.get(one[1]), int(one[2])) for one in map(_split, paths))
+        return [topic.partitions[i] for topic, i in places if topic and i < len(topic.partitions)]
 
     def _restore_brokers(self) -> list[Step]:
         """The steps that bring back the brokers whose replicas cannot work."""
@@ -123,6 +184,16 @@ class _Rules:
         seen = [self._step(action, ids) for action, ids in causes.items() if ids]
         return [*self._reported_causes, *seen]
 
+    def restore_first(self, finding: Finding) -> Finding:
+        """A finding that advises a recovery also has the steps that could make it needless."""
+        actions = {one.action for one in finding.steps}
+        if Remedy.RECOVER not in actions:
+            return finding
+        others = (
+            one for one in (*self._restore_brokers(), *self._reattach) if one.action not in actions
+        )
+        return replace(finding, steps=(*finding.steps, *others))
+
     def of_partitions(self) -> Iterator[Finding]:
         overview, step, causes = self._overview, self._step, self._restore_brokers()
         elect = (*(causes or [ELECTION]), step(Remedy.RECOVER))
@@ -135,8 +206,7 @@ class _Rules:
             yield Finding("no_controller", Severity.OUTAGE, message, elect)
         if paths := overview.unavailable_partitions:
             message = "Clients cannot use the partitions that have no leader."
-            anew = step(Remedy.BEGIN_EMPTY, topics=[paths[0].split("/")[1]])
-            yield _about(paths, "leaderless", Severity.OUTAGE, message, (*elect, anew))
+            yield _about(paths, "leaderless", Severity.OUTAGE, message, self._elect(paths, causes))
         behind = [one.node_id for one in overview.members if one.behind and one.is_alive]
         checks = (Remedy.REPAIR_DISK, Remedy.RESTART_BROKER) if behind else ()
         catch_up = causes or [CATCH_UP, *self._speed_up, *(step(one, behind) for one in checks)]
@@ -146,6 +216,26 @@ class _Rules:
         if paths := overview.under_replicated_partitions:
             message = "Replicas are out of sync."
             yield _about(paths, "under_replicated", Severity.PROBLEM, message, catch_up)
+
+    def _elect(self, paths: Sequence[str], causes: Sequence[Step]) -> Iterator[Step]:
+        """No partition is given up while a broker reports that it has the records."""
+        offline = reported.find(self._overview, Trouble.REPLICA_OFFLINE).values()
+        keeping = reported.find(self._overview, Trouble.RETIRED_LOGS)
+        yield from [*causes, *self._reattach] or [ELECTION] * (not keeping)
+        if not {f"kafka/{path}" for one in offline for path in one.partitions}.issuperset(paths):
+            yield self._step(Remedy.RECOVER)
+        if not (offline or keeping):
+            yield self._step(Remedy.BEGIN_EMPTY, topics=[_split(paths[0])[1]])
+
+    @functools.cached_property
+    def _reattach(self) -> list[Step]:
+        """The steps for brokers with a new disk, whose former disk a partition needs."""
+        members = self._image.members
+        lost = (one for one in self._leaderless if one.needs_recovery(members))
+        former = {one.node_id for info in lost for one in info.voters if one not in members}
+        former -= reported.find(self._overview, Trouble.RETIRED_LOGS).keys()
+        ids = (one.node_id for one in members if one.node_id in former and not one.is_given_up)
+        return [self._step(Remedy.REATTACH_DISK, (node_id,)) for node_id in ids]
 
     def of_nodes(self) -> Iterator[Finding]:
         if ids := tuple(one.node_id for one in self._overview.members if one.has_wrong_clock):
@@ -163,6 +253,10 @@ class _Rules:
                 read = Step(Remedy.READ_LOG, f"Read the log of {node.pod or 'that node'}.")
                 message = f"Flanking node {node.node_id} is not ready."
                 yield Finding("flanking_not_ready", Severity.RISK, message, (read,))
+
+
+def _split(path: str) -> list[str]:
+    return path.split("/")
 
 
 def _about(

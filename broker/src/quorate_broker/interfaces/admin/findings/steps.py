@@ -12,6 +12,7 @@ from quorate_broker.core.metadata.next_steps import Remedy, Step
 from quorate_broker.shared.config import Settings
 
 SAFE_FACTOR: Final = 3
+MORE_SPACE: Final = (Remedy.ENLARGE_DISK, Remedy.FREE_SPACE, Remedy.DELETE_RECORDS)
 DEFAULT_THROTTLE: Final = Settings().leader_replication_throttled_rate
 
 
@@ -42,9 +43,21 @@ _WORDINGS: Final = {
     Remedy.ENLARGE_DISK: _Wording(
         "Enlarge the disk of {brokers}.", with_operator="Increase spec.storage.size."
     ),
-    Remedy.FREE_SPACE: _Wording(
-        "Remove other files from the disk, lower a topic's retention.ms, or delete and purge a "
+    Remedy.FREE_SPACE: _Wording("Move the files of other programs off the disk."),
+    Remedy.MOVE_RETIRED: _Wording(
+        "Move the contents of retired/ in the data directory of {brokers} to another disk."
+    ),
+    Remedy.DELETE_RETIRED: _Wording(
+        "If the topics have all the records that you need, delete the contents of retired/ in the "
+        "data directory of {brokers}."
+    ),
+    Remedy.DELETE_RECORDS: _Wording(
+        "If you can do without some records, lower a topic's retention.ms, or delete and purge a "
         "topic."
+    ),
+    Remedy.TRUNCATE_LOG: _Wording(
+        "If this is the only replica, keep a copy of its folder, and truncate the log at the "
+        "damage, as the troubleshooting guide describes."
     ),
     Remedy.ADD_BROKER: _Wording("Add a broker.", with_operator="Increase spec.replicas."),
     Remedy.SET_RACK: _Wording("Give every broker a rack, and use at least three racks."),

@@ -16,6 +16,7 @@ import msgspec
 
 from quorate_broker.core.metadata.next_steps import Finding, Remedy, Step
 from quorate_testkit.broker.harnesses.virtual_terminal import quorate
+from quorate_testkit.broker.simulation.administration import soundness
 from quorate_testkit.broker.simulation.administration.ledger import Ledger, list_losses
 from quorate_testkit.broker.simulation.administration.site import (
     LARGE,
@@ -28,6 +29,7 @@ from quorate_testkit.broker.simulation.administration.site import (
 from quorate_testkit.broker.simulation.checkers import must
 
 ROUND_S = 0.5
+NEWS_S = 3.0
 PATIENCE_S = 12.0
 """After so long without any change, a step has not helped. A break of 20 minutes is part of it."""
 GIVE_UP_S = 45.0
@@ -35,6 +37,7 @@ MAX_ROUNDS = 200
 MAX_ATTEMPTS = 4
 CONFIRMED = (Remedy.DECOMMISSION, Remedy.TAKE_STORE)
 LAST_RESORTS = (Remedy.RECOVER, Remedy.BEGIN_EMPTY)
+NEVER_TAKEN = (Remedy.MATCH_DISKS, Remedy.READ_LOG, Remedy.DELETE_RECORDS, Remedy.TRUNCATE_LOG)
 
 
 class Follower:
@@ -42,6 +45,7 @@ class Follower:
         self._site, self._ledger = site, ledger
         self._trace, self._seen = site.cluster.trace, site.cluster.seen
         self.has_destroyed_majority = False
+        self._has_old_logs = False
         self._attempts: Counter[object] = Counter()
         self._attempted_s: dict[object, float] = {}
 
@@ -60,8 +64,10 @@ class Follower:
                 return found
         return []
 
-    async def follow(self) -> None:
-        """Returns when the cluster has no finding."""
+    async def follow(self, has_old_logs: bool = False) -> None:
+        """Returns when the cluster has no finding. With `has_old_logs`, a recovery may be needed,
+        but it must find all records."""
+        self._has_old_logs = has_old_logs
         now = asyncio.get_running_loop().time
         self._attempts, self._attempted_s = Counter(), {}
         before, changed_s, has_rested = None, now(), False
@@ -77,6 +83,7 @@ class Follower:
             if found is None and not any(one.is_up for one in self._site.servers.values()):
                 await self._take(Step(Remedy.START_BROKER, "", tuple(self._site.servers)))
             elif step := self._choose(found or (), is_impatient=quiet_s >= PATIENCE_S):
+                await self._check_soundness(step, found or ())
                 await self._take(step)
                 changed_s = now() - min(quiet_s, PATIENCE_S / 2)
             elif quiet_s >= PATIENCE_S / 3 and not has_rested:
@@ -86,9 +93,18 @@ class Follower:
             await asyncio.sleep(ROUND_S)
         must(False, f"Q2: the steps go in circles at {_describe(before)}")
 
+    async def _check_soundness(self, step: Step, found: Sequence[Finding]) -> None:
+        """News takes a moment to reach every broker, so only lasting advice can be unsound."""
+        if soundness.find_fault(step, found, self._site):
+            await asyncio.sleep(NEWS_S)
+            found = await self.read() or ()
+            fault = soundness.find_fault(step, found, self._site)
+            must(not (fault and any(step in one.steps for one in found)), f"Q3: {fault}")
+
     def _note(self, found: Sequence[Finding]) -> None:
         self._seen.update(f"finding: {one.kind}" for one in found)
         self._trace(f"findings: {_describe(found)}")
+        soundness.check_order(found)
 
     def _choose(self, found: Sequence[Finding], is_impatient: bool) -> Step | None:
         """Takes the first possible step of a finding. With `is_impatient`, later ones count too."""
@@ -113,15 +129,16 @@ class Follower:
                 must(not is_idle, f"Q2: the advice is to start running brokers: {step.text}")
             if step.action in LAST_RESORTS:
                 has_all = all(one.node and not one.has_lost_disk for one in self._site.members)
-                if is_impatient or (self.has_destroyed_majority and has_all):
+                is_sure = self.has_destroyed_majority or finding.kind == "retired_logs"
+                if is_impatient or (is_sure and has_all):
                     yield step
             elif step.action is Remedy.WAIT:
                 is_open = is_impatient
-            elif is_open and self._is_possible(step):
+            elif is_open and self._is_possible(step, finding):
                 yield step
                 is_open = is_impatient
 
-    def _is_possible(self, step: Step) -> bool:
+    def _is_possible(self, step: Step, finding: Finding) -> bool:
         servers = [self._site.servers[one] for one in step.brokers]
         match step.action:
             case Remedy.START_BROKER:
@@ -133,10 +150,11 @@ class Follower:
             case Remedy.RECOMMISSION | Remedy.RESTART_BROKER:
                 return not servers[0].is_gone
             case Remedy.ADD_BROKER:
-                return len(self._site.servers) < MAX_BROKERS + 2
-            case Remedy.REATTACH_DISK | Remedy.MATCH_DISKS | Remedy.READ_LOG:
-                return False
-        return True
+                is_wanted = finding.kind != "broker_down" or servers[0].is_gone
+                return is_wanted and len(self._site.servers) < MAX_BROKERS + 2
+            case Remedy.REATTACH_DISK:
+                return servers[0].unmounted is not None
+        return step.action not in NEVER_TAKEN
 
     async def _take(self, step: Step) -> None:
         self._trace(f"follows: {step.action} {list(step.brokers)} {' '.join(step.command)}")
@@ -176,13 +194,16 @@ class Follower:
             case Remedy.START_BROKER:
                 server.is_enabled |= not (server.has_lost_disk or server.is_gone)
                 server.thaw()
-            case Remedy.RESTART_BROKER | Remedy.START_EMPTY:
+            case Remedy.RESTART_BROKER | Remedy.START_EMPTY | Remedy.REATTACH_DISK:
                 await self._site.switch_off(server)
-                if action is Remedy.START_EMPTY:
-                    server.insert()
+                if action is not Remedy.RESTART_BROKER:
+                    server.insert(server.unmounted)
                 server.is_enabled = True
             case Remedy.REPAIR_DISK:
+                server.failing_path = ""
                 server.thaw()
+            case Remedy.MOVE_RETIRED | Remedy.DELETE_RETIRED:
+                server.clear_retired()
             case Remedy.SET_CLOCK:
                 self._site.set_clock(server)
             case Remedy.ENLARGE_DISK:
@@ -197,12 +218,15 @@ class Follower:
         if preview.code or preview.json["refusal"]:
             self._trace(f"recover is refused: {preview.err or preview.json['refusal']}")
             return
-        losses = [f"{one['topic']}-{one['partition']}" for one in list_losses(preview.json)]
+        listed = list_losses(preview.json)
+        listed = [one for one in listed if not (self._has_old_logs and one["from_retired"])]
+        losses = [f"{one['topic']}-{one['partition']}" for one in listed]
         must(
             self.has_destroyed_majority or not losses,
             f"Q1: no majority of disks is lost, but the advice is to give up records of {losses}",
         )
-        self._ledger.excuse_recovery(preview.json)
+        if self.has_destroyed_majority:
+            self._ledger.excuse_recovery(preview.json)
         dice = self._site.cluster.dice
         for interrupt_after in (dice.randint(1, 4), 0)[dice.random() < 0.5 :]:
             words = *step.command, "--yes", "--wait", 2

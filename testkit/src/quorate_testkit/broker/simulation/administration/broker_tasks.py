@@ -23,7 +23,7 @@ SLOW_BYTES_PER_S = 20_000
 """With this throttle, the small logs take as long to copy as large ones."""
 
 
-async def _take_down(admin: Administrator, server: Server) -> None:
+async def take_down(admin: Administrator, server: Server) -> None:
     server.is_enabled = False
     admin.dice.choice((server.kill, server.power_cut, server.stop))()
     await admin.site.switch_off(server)
@@ -63,7 +63,7 @@ async def set_wrong_clock(admin: Administrator) -> None:
 
 async def leave_broker_down(admin: Administrator) -> None:
     if server := admin.pick_running():
-        await _take_down(admin, server)
+        await take_down(admin, server)
 
 
 async def return_after_days(admin: Administrator) -> None:
@@ -81,7 +81,7 @@ async def return_after_days(admin: Administrator) -> None:
     await applications.put(
         key := b"%s of broker %d" % (admin.dice.choice(KEYS), server.node_id), deletes=False
     )
-    await _take_down(admin, server)
+    await take_down(admin, server)
     await asyncio.sleep(2.5)
     await site.skip(60 * MINUTE_MS, then_s=4)
     await applications.put(key, deletes=True)
@@ -129,7 +129,7 @@ async def restore_old_copy(admin: Administrator) -> None:
     await admin.meanwhile()
     await admin.follower.follow()
     if server in admin.site.members:
-        await _take_down(admin, server)
+        await take_down(admin, server)
         server.insert(backup)
         await admin.site.switch_on(server, 5)
         await admin.applications.work()
@@ -139,7 +139,7 @@ async def lose_disk(admin: Administrator) -> None:
     """A cluster without any finding must survive the loss of any disk or machine."""
     await admin.follower.follow()
     if server := admin.pick_running():
-        await _take_down(admin, server)
+        await take_down(admin, server)
         server.has_lost_disk, server.is_gone = True, admin.dice.random() < 0.4
         if admin.dice.random() < 0.5:
             await asyncio.sleep(2.5)

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from quorate_broker.core.wire.messages import create_topics
 from quorate_testkit.broker.harnesses.two_clusters import WITHOUT_FAULTS, World
-from quorate_testkit.broker.simulation.administration import broker_tasks, data_tasks
+from quorate_testkit.broker.simulation.administration import broker_tasks, data_tasks, machine_tasks
 from quorate_testkit.broker.simulation.administration.administrator import Administrator, Task
 from quorate_testkit.broker.simulation.administration.applications import PARTITIONS
 from quorate_testkit.broker.simulation.administration.ledger import (
@@ -62,6 +62,8 @@ LARGE_TASKS: tuple[Task, ...] = (
     broker_tasks.remove_broker,
     broker_tasks.let_days_pass,
     data_tasks.lose_store,
+    machine_tasks.fail_writes,
+    machine_tasks.boot_without_volume,
 )
 _WEIGHTS = (3, 2, *[1] * (len(LARGE_TASKS) - 2))
 _SETTINGS = (

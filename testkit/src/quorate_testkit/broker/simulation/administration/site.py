@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import random
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from quorate_broker.core.log import retired
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers.peers import Handler
@@ -31,6 +33,7 @@ RESERVE_BYTES = 64 << 10
 disk, they must be small beside the reserve."""
 MAX_BROKERS = 7
 RACKS = "abc"
+RETIRED = f"/data/{retired.FOLDER}"
 POLL_S = 0.1
 RESPONSE_S = 15
 
@@ -49,11 +52,29 @@ class Server(Machine):
         self.has_lost_disk = False
         self.is_gone = False
         """Whether the machine will never run again."""
+        self.failing_path = ""
+        """The files whose paths contain this text can be neither opened nor written."""
+        self.unmounted: SimDisk | None = None
+        """The volume without which the machine has booted."""
         self._hanging: list[tuple[VirtualLoop, Callable[[], None]]] | None = None
 
     @property
     def used_bytes(self) -> int:
         return self.disk._used() + self.disk.foreign_bytes
+
+    @property
+    def retired_bytes(self) -> int:
+        files = self.disk._names.items()
+        return sum(len(one.content) for path, one in files if path.startswith(RETIRED))
+
+    def clear_retired(self) -> None:
+        for name in retired.list_names(self.disk, "/data"):
+            path = f"{RETIRED}/{name}"
+            (self.disk.unlink if path in self.disk._names else self.disk.rmtree)(path)
+
+    def _fault(self, operation: str, path: str) -> int | None:
+        is_failing = self.failing_path and self.failing_path in path
+        return errno.EIO if is_failing and operation in ("open", "pwrite") else None
 
     @property
     def is_hung(self) -> bool:
@@ -77,6 +98,7 @@ class Server(Machine):
         """Replaces the disk by this one, or by an empty one of the same size."""
         self.take_disk(disk or SimDisk(self._cluster.dice, self.disk.capacity))
         self.has_lost_disk, self._hanging = False, None
+        self.failing_path, self.unmounted = "", None
 
     def set_rack(self, rack: str) -> None:
         """Takes effect at the next start."""
