@@ -259,11 +259,10 @@ class Node:
 
     def _leave_datadir(self) -> None:
         """Record in the data directory what the next start needs to know."""
-        known_start = self._start_check.known_start
         if self._retired and not self._has_served:
             self._set_aside()
-        elif known_start is not None:
-            self._datadir.mark_doubtful(known_start)
+        elif self._start_check.demote is not None:
+            self._start_check.demote()
             self.restarts = True
         elif self.failure is None and self._stop.is_set():
             try:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate_broker.core import trust
 from quorate_broker.core.log.datadir import DataDir, NodeFile
 from quorate_broker.core.log.disk import Disk, OsDisk
 from quorate_broker.core.log.errors import DataDirError
@@ -114,7 +115,7 @@ def test_only_a_complete_copy_of_a_clean_stop_can_be_verified(folder: Path, chan
     data = DataDir.open(OsDisk(), str(folder), 1, "another")
     data.resume(is_takeover=False)
     data.close()
-    assert (data.node.is_unverified, data.is_doubtful) == (not change, bool(change))
+    assert data.trust is (trust.DOUBTFUL if change else trust.UNVERIFIED)
 
 
 def test_a_copy_that_takes_over_keeps_the_original_incarnation(folder: Path) -> None:
@@ -145,7 +146,7 @@ def test_the_two_marks_of_a_copy_are_cleared_separately(
     clear(data)
     data.close()
     again = DataDir.open(OsDisk(), str(folder), 1, "")
-    assert (again.may_lack_replicas, again.is_taken_over) == left
+    assert (again.trust is trust.COPIED, again.is_taken_over) == left
     again.close()
 
 

@@ -2,6 +2,9 @@
 
     LOCK                             held (flock) by the one process that may write here
     node.json                        format, cluster id, node id, incarnation, phase, genesis
+    starts.json                      the latest starts again: `start_history`
+    cluster.json                     what the broker knows of its cluster: `membership.memory`
+    clone                            present if the broker was started twice, and this copy second
     taken-over                       present until the metadata records that the cluster is a copy
     location                         where a broker with an object store last used this directory
     raft/state.log                   terms and votes of all groups: `vote_journal`
@@ -18,23 +21,26 @@ node.json has survived the loss.
 A copy of a directory keeps the incarnation, but may lack recent votes and records. To detect a
 copy, node.json stores its own inode number and generation in the field `birthmark`. A copy of the
 file has different values. The file is recreated at every start, and also lists the latest starts.
-`runtime.membership.copies` decides how far a copy is trusted.
+`core.trust` lists the states that follow, and `runtime.membership.copies` decides between them.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
 import posixpath
 import threading
 import uuid
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 import msgspec
 from crc32c import crc32c
 
-from quorate_broker.core.log import retired, seal
+from quorate_broker.core import trust
+from quorate_broker.core.log import retired, seal, start_history
 from quorate_broker.core.log.append_journal import blocks, replay
 from quorate_broker.core.log.batched_sync import TEMPORARY, replace_file
 from quorate_broker.core.log.disk import FULL, Disk, close_quietly, read_whole
@@ -43,6 +49,7 @@ from quorate_broker.core.log.recovery import distrust
 from quorate_broker.core.log.recovery.quarantine import quarantine_log
 from quorate_broker.core.log.segments.files import opened
 from quorate_broker.core.log.suspicion import COPIED, DOUBTFUL, Suspicion
+from quorate_broker.core.trust import DirectoryRules, DirectoryTrust
 
 log = logging.getLogger("quorate_broker.log.datadir")
 
@@ -58,6 +65,7 @@ _DAMAGED_JOURNAL = "damaged append journal"
 copy."""
 _DOUBTFUL = "doubtful"
 """The same, for a directory that lacks the last start that the cluster knows."""
+_MARKS = (_DAMAGED_JOURNAL, _DOUBTFUL)
 _COPY_AGAIN = "If the directory is an incomplete copy, copy the original again instead"
 MAX_START_IDS = 32
 _LOCK = "LOCK"
@@ -67,6 +75,7 @@ _MAX_LOCATION_BYTES = 1024
 _NODE = "node.json"
 _GROUPS = "groups"
 _COPIED = "copied"
+CLONE = "clone"
 _DELETING = "deleting"
 JOURNAL = "raft/state.log"
 _EMPTY_PHASE = "empty"
@@ -121,10 +130,12 @@ class DataDir:
         self.copied = copied
         """If the directory is a copy, this is the identity of the original. `node` is then a
         temporary identity, under which the broker asks the other brokers for their state."""
-        self.may_lack_replicas = disk.exists(f"{path}/{_COPIED}")
-        """Whether the directory is a copy that may be older than some of the broker's replicas."""
-        self.is_doubtful = self.may_lack_replicas and disk.size_of(f"{path}/{_COPIED}") > 0
-        """Whether a newer copy may have had those replicas."""
+        self._is_clone = disk.exists(f"{path}/{CLONE}")
+        self._until_complete = DirectoryTrust.TRUSTED
+        """The state that the file `copied` stores."""
+        if disk.exists(marker := f"{path}/{_COPIED}"):
+            is_empty = disk.size_of(marker) == 0
+            self._until_complete = DirectoryTrust.COPIED if is_empty else DirectoryTrust.DOUBTFUL
         self.is_taken_over = disk.exists(f"{path}/{_TAKEN_OVER}")
         """Whether the cluster has started from copies, and its metadata may not say so yet."""
         self._disk = disk
@@ -155,6 +166,7 @@ class DataDir:
                     "give each node its own directory"
                 )
             disk.mkdirs(f"{path}/{_GROUPS}")
+            node = _restore_starts(node, start_history.read(disk, path))
             if node.seal and _is_copy(disk, path, node) and node.seal != _find_seal(disk, path):
                 node = replace(node, seal="")
             node = _replay_appends(disk, path, node)
@@ -175,11 +187,32 @@ class DataDir:
             disk.close(lock)
             raise
 
+    @property
+    def trust(self) -> DirectoryTrust:
+        if self._is_clone:
+            return DirectoryTrust.CLONE
+        if self.copied is not None or self.node.birthmark in _MARKS:
+            return DirectoryTrust.UNDECIDED
+        return DirectoryTrust.UNVERIFIED if self.node.is_unverified else self._until_complete
+
+    @property
+    def rules(self) -> DirectoryRules:
+        return trust.DIRECTORIES[self.trust]
+
+    @contextlib.contextmanager
+    def _changing(self, *origins: DirectoryTrust) -> Iterator[None]:
+        """Checks a change of `trust`. If there are `origins`, it must begin in one of them."""
+        before = self.trust
+        assert not origins or before in origins, f"the data directory is {before.name}"
+        yield
+        trust.check_directory(before, self.trust)
+
     def save(self, node: NodeFile) -> None:
         """Replace node.json, durably. Node id and incarnation never change. Blocking."""
-        assert self.copied is None, "a copy must be resumed first"
+        assert self.rules.opens, "a copy must be resumed first"
         assert (node.node_id, node.incarnation) == (self.node.node_id, self.node.incarnation)
-        self.node = _write(self._disk, self.path, node)
+        with self._changing():
+            self.node = _write(self._disk, self.path, node)
 
     def resume(self, is_takeover: bool) -> None:
         """Continue a copy as its original. Without a seal, its logs become suspect. Blocking.
@@ -189,23 +222,30 @@ class DataDir:
         copied, disk = self.copied, self._disk
         assert copied is not None
         is_sealed = bool(copied.seal)
-        is_takeover = is_takeover and copied.birthmark not in (_DAMAGED_JOURNAL, _DOUBTFUL)
-        if not is_sealed:
-            self._distrust(is_doubtful=not is_takeover and copied.birthmark != _DAMAGED_JOURNAL)
-        if is_takeover:
-            replace_file(disk, self.path, _TAKEN_OVER, b"")
-        resumed = replace(copied, resumed=is_takeover, seal="", is_unverified=is_sealed)
-        self.node, self.copied = _write(disk, self.path, resumed), None
+        is_takeover = is_takeover and copied.birthmark not in _MARKS
+        with self._changing(DirectoryTrust.UNDECIDED):
+            if not is_sealed:
+                self._distrust(is_doubtful=not is_takeover and copied.birthmark != _DAMAGED_JOURNAL)
+            if is_takeover:
+                replace_file(disk, self.path, _TAKEN_OVER, b"")
+            resumed = replace(copied, resumed=is_takeover, seal="", is_unverified=is_sealed)
+            self.node, self.copied = _write(disk, self.path, resumed), None
 
     def _distrust(self, is_doubtful: bool) -> None:
         logs = _list_logs(self._disk, self.path)
         distrust.mark_logs(self._disk, logs, DOUBTFUL if is_doubtful else COPIED)
         replace_file(self._disk, self.path, _COPIED, _DOUBTFUL.encode() if is_doubtful else b"")
-        self.may_lack_replicas, self.is_doubtful = True, is_doubtful
+        self._until_complete = DirectoryTrust.DOUBTFUL if is_doubtful else DirectoryTrust.COPIED
 
     def confirm_copy(self) -> None:
         """Record that an unverified copy is up to date. Blocking."""
-        with self._saving:
+        with self._saving, self._changing(DirectoryTrust.UNVERIFIED):
+            self.save(replace(self.node, is_unverified=False))
+
+    def reject_copy(self) -> None:
+        """Record that the cluster cannot confirm a copy. Blocking; the logs must be closed."""
+        with self._changing(DirectoryTrust.UNVERIFIED):
+            self._distrust(is_doubtful=not (self.node.resumed or self.is_taken_over))
             self.save(replace(self.node, is_unverified=False))
 
     def add_start(self, random_id: str) -> None:
@@ -218,29 +258,36 @@ class DataDir:
         with self._saving:
             self.save(replace(self.node, recorded_start=start))
 
-    def mark_doubtful(self, known_start: int) -> None:
-        """Stop trusting the logs, which must be closed. Blocking.
+    def mark_outdated(self, missing_start: int) -> None:
+        """Record that the directory lacks the start with this number. The next `open` treats it as
+        a copy without a seal. Blocking; the logs must be closed."""
+        starts = max(self.node.starts, missing_start)
+        with self._changing():
+            self.node = self._mark_doubtful(replace(self.node, starts=starts, start_ids=()))
 
-        `known_start` is the number of a start that the directory lacks. The next `open` then treats
-        the directory as a copy without a seal. 0 means that the cluster could not confirm a copy.
-        """
-        if known_start:
-            starts = max(self.node.starts, known_start)
-            node = replace(self.node, birthmark=_DOUBTFUL, starts=starts, start_ids=())
-            replace_file(self._disk, self.path, _NODE, _encode(node))
-        else:
-            self._distrust(is_doubtful=not (self.node.resumed or self.is_taken_over))
-            self.save(replace(self.node, is_unverified=False))
+    def mark_clone(self) -> None:
+        """Record that the broker was already running elsewhere, so that this directory lacks what
+        the broker has acknowledged there. Blocking; the logs must be closed."""
+        with self._changing():
+            self._mark_doubtful(self.copied or self.node)
+            replace_file(self._disk, self.path, CLONE, b"")
+            self._is_clone = True
+
+    def _mark_doubtful(self, node: NodeFile) -> NodeFile:
+        marked = replace(node, birthmark=_DOUBTFUL, seal="")
+        replace_file(self._disk, self.path, _NODE, _encode(marked))
+        return marked
 
     def seal(self) -> None:
         """Record a clean stop. Blocking; nothing may write to the logs afterwards."""
-        if self.copied is None and self.node.phase == _FORMED_PHASE:
+        if self.rules.opens and self.node.phase == _FORMED_PHASE:
             self.save(replace(self.node, seal=_find_seal(self._disk, self.path), resumed=False))
 
     def confirm_replicas(self) -> None:
         """Record that every replica of this broker has a folder again. Blocking."""
-        self._disk.unlink(f"{self.path}/{_COPIED}")
-        self.may_lack_replicas = self.is_doubtful = False
+        with self._changing(DirectoryTrust.COPIED, DirectoryTrust.DOUBTFUL):
+            self._disk.unlink(f"{self.path}/{_COPIED}")
+            self._until_complete = DirectoryTrust.TRUSTED
 
     def clear_takeover(self) -> None:
         """Clear `is_taken_over`, durably. Blocking."""
@@ -367,7 +414,8 @@ class DataDir:
         target = self._unused_retired_path(f"node-{owner.node_id}.{owner.incarnation}")
         self._disk.mkdirs(target)
         votes = posixpath.dirname(JOURNAL)
-        for name in (_GROUPS, blocks.FOLDER, votes, _COPIED, _TAKEN_OVER, _NODE):
+        marks = (_COPIED, _TAKEN_OVER, CLONE, start_history.NAME)
+        for name in (_GROUPS, blocks.FOLDER, votes, *marks, _NODE):
             if self._disk.exists(f"{self.path}/{name}"):
                 self._disk.rename(f"{self.path}/{name}", f"{target}/{name}")
                 self._disk.sync_dir(target)
@@ -386,6 +434,13 @@ class DataDir:
 def _add_start(node: NodeFile, random_id: str) -> NodeFile:
     ids = (*node.start_ids, random_id[-12:])[-MAX_START_IDS:]
     return replace(node, starts=node.starts + 1, start_ids=ids)
+
+
+def _restore_starts(node: NodeFile, kept: start_history.StartHistory | None) -> NodeFile:
+    """Returns node.json with the starts that an older version has erased from it."""
+    if kept is None or kept.incarnation != node.incarnation or kept.starts <= node.starts:
+        return node
+    return replace(node, **msgspec.structs.asdict(kept))
 
 
 def _begin(disk: Disk, path: str, node: NodeFile) -> NodeFile:
@@ -414,7 +469,8 @@ def _replay_appends(disk: Disk, path: str, node: NodeFile) -> NodeFile:
             contents.damage,
             path,
         )
-        node = replace(node, birthmark=_DAMAGED_JOURNAL, seal="")
+        mark = _DOUBTFUL if node.birthmark == _DOUBTFUL else _DAMAGED_JOURNAL
+        node = replace(node, birthmark=mark, seal="")
         replace_file(disk, path, _NODE, _encode(node))
     if contents.damage is not None or contents.invalid_end is not None:
         distrust.mark_logs(disk, _list_logs(disk, path), Suspicion())
@@ -456,7 +512,7 @@ def _list_logs(disk: Disk, path: str) -> list[str]:
 def _is_copy(disk: Disk, path: str, node: NodeFile) -> bool:
     """Whether the directory is a copy, for example because its files come from a backup."""
     found = disk.file_identity(f"{path}/{_NODE}")
-    return node.birthmark in (_DAMAGED_JOURNAL, _DOUBTFUL) or "" != found != node.birthmark != ""
+    return node.birthmark in _MARKS or "" != found != node.birthmark != ""
 
 
 def _find_seal(disk: Disk, path: str) -> str:
@@ -469,6 +525,15 @@ def _find_seal(disk: Disk, path: str) -> str:
 
 
 def _write(disk: Disk, path: str, node: NodeFile) -> NodeFile:
+    """Writes node.json, and the copy of its starts."""
+    node = _write_node(disk, path, node)
+    if node.phase == _FORMED_PHASE:
+        history = msgspec.convert(node, start_history.StartHistory, from_attributes=True)
+        start_history.write(disk, path, history)
+    return node
+
+
+def _write_node(disk: Disk, path: str, node: NodeFile) -> NodeFile:
     """Writes node.json. The temporary file is created before `replace_file` writes it, because the
     content includes the file's own identity.
     """

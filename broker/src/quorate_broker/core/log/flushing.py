@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from msgspec import UNSET, structs
 
+from quorate_broker.core import trust
 from quorate_broker.core.log import checkpoint as checkpoints
 from quorate_broker.core.log import statefile
 from quorate_broker.core.log.disk import Buffer, Disk, close_quietly
@@ -224,8 +225,11 @@ class Flusher:
             self._is_job_obsolete = False
             return False
         if job.fills:
-            self._layout.recovering = self._ends_recovery = False
+            before = trust.of_log(self._layout)
+            self._layout.recovering = False
             self._layout.pair, self._layout.suspicion = b"", None
+            trust.check_log(before, trust.of_log(self._layout), has_recovered=self._ends_recovery)
+            self._ends_recovery = False
         for write in job.writes:
             _publish(write, cut)
         self._mark_sealed([write.segment for write in job.writes if write.seal])

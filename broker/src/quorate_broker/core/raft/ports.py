@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from quorate_broker.core.raft.messages import Buffer, PurgeMark
+from quorate_broker.core.trust import Suspicion
 from quorate_broker.core.wire.batch import BatchHeader, InternalKind
 from quorate_broker.core.wire.ranges import Run
 
@@ -31,17 +32,6 @@ class Slice(Protocol):
     def first_index(self) -> int:
         """The index where the first batch begins, which may be before the requested index."""
         ...
-
-
-class Suspicion(Protocol):
-    """What a suspect log may have lost. See `trust`."""
-
-    @property
-    def former_end(self) -> tuple[int, int] | None: ...
-    @property
-    def has_lost_votes(self) -> bool: ...
-    @property
-    def needs_other_voter(self) -> bool: ...
 
 
 class RaftLog(Protocol):

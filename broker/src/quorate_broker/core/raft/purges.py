@@ -12,7 +12,7 @@ leader's mark carries that mark:
     reaches the leader's mark                 continues
     has no records                            adopts the mark, and continues
     has the same mark, so the same origin     continues
-    is any other log                          is outdated, and starts again with an empty log
+    is any other log                          is lost, and starts again with an empty log
 
 Read next: `following`.
 """

@@ -19,6 +19,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum
 
+from quorate_broker.core import trust
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.contacts import BrokerContacts
 from quorate_broker.core.raft.health import BrokerHealth
@@ -134,7 +135,7 @@ class State:
         self._members_content: bytes | None = None
         self.read_members()
         self._nonce = random.randint(1, 2**53) if log.recovering else 0
-        if log.suspicion is not None and log.suspicion.has_lost_votes:
+        if trust.rules_of(log).has_lost_votes:
             self._nonce |= LOST_VOTES
         self.surviving_voter = (
             self._other_of(membership.decode(log.pair).voter_sets) if log.recovering else None
@@ -222,13 +223,7 @@ class State:
     @property
     def has_lost_log(self) -> bool:
         """Whether the log is new or was quarantined, and has not caught up yet."""
-        return self.log.recovering and self.log.suspicion is None
-
-    @property
-    def is_doubtful(self) -> bool:
-        """Whether the log is a copy that only an intact voter can confirm. See `trust`."""
-        suspicion = self.log.suspicion
-        return suspicion is not None and suspicion.needs_other_voter
+        return trust.of_log(self.log) is trust.LogTrust.LOST
 
     @property
     def may_campaign(self) -> bool:
@@ -237,7 +232,8 @@ class State:
         A removed voter may campaign too, until it knows that its removal is committed. Until then,
         it may be the only member that can win an election (Ongaro's dissertation, 4.2.2).
         """
-        if self.has_lost_log or (self.is_doubtful and self.is_alone):
+        leads = trust.rules_of(self.log).leads
+        if leads is trust.Leads.NEVER or (leads is trust.Leads.WITH_INTACT_VOTE and self.is_alone):
             return False
         return self.is_voter or self.members_index > self.commit_index
 

@@ -2,12 +2,8 @@
 
 Raft is safe because a voter refuses every candidate that lacks one of the voter's entries. A voter
 whose log has become shorter can no longer do that. Until it has caught up with a leader, its vote
-therefore carries a `Caveat`:
-
-    the log is   cause                                  the vote counts
-    intact                                              always
-    suspect      its end was cut off, or it is a copy   if all voters agree
-    lost         it is new, or was quarantined          only for an intact partner
+therefore carries a `Caveat`. The table in `core.trust` says when each vote counts, and this module
+gives the reasons.
 
 If all voters agree, no replica has more than the candidate, so waiting could not save an entry.
 This lets a group continue after a power cut has torn the last write of every replica. A voter whose
@@ -32,13 +28,15 @@ from quorate_broker.core.raft.leader_state import LeaderState
 from quorate_broker.core.raft.messages import LOST_VOTES, Caveat, Peer, PreVote, Vote
 from quorate_broker.core.raft.quorum import Outcome
 from quorate_broker.core.raft.state import State
+from quorate_broker.core.trust import Counts, Leads, rules_of
 
 
 def find_caveat(state: State, request: PreVote | Vote, is_granted: bool) -> Caveat:
     """Returns the caveat with which this member answers a candidate."""
-    suspicion = state.log.suspicion
-    if suspicion is None:
-        return Caveat.LOST if state.log.recovering and not is_granted else Caveat.NONE
+    counts, suspicion = rules_of(state.log).vote, state.log.suspicion
+    if counts is not Counts.IF_ALL_AGREE:
+        return Caveat.LOST if counts is Counts.FOR_PARTNER and not is_granted else Caveat.NONE
+    assert suspicion is not None
     end = suspicion.former_end
     has_all = end is not None and (request.last_term, request.last_index) >= end
     return Caveat.SUSPECT if is_granted and not has_all else Caveat.NONE
@@ -46,7 +44,8 @@ def find_caveat(state: State, request: PreVote | Vote, is_granted: bool) -> Cave
 
 def record_vote(state: State, voter: Peer, is_granted: bool, caveat: Caveat) -> Outcome:
     """Records an answer to this member's election or pre-vote, and returns the outcome so far."""
-    if caveat == Caveat.LOST and voter == state.partner and not state.log.recovering:
+    rules = rules_of(state.log)
+    if caveat == Caveat.LOST and voter == state.partner and rules.vote is Counts.ALWAYS:
         is_granted, caveat = True, Caveat.NONE
     state.votes[voter] = caveat if is_granted or caveat else None
     votes = state.votes
@@ -58,14 +57,14 @@ def record_vote(state: State, voter: Peer, is_granted: bool, caveat: Caveat) -> 
     outcome = count(Caveat.NONE, Caveat.SUSPECT)
     if outcome is not Outcome.WON or count(Caveat.NONE) is Outcome.WON:
         return outcome
-    if state.is_doubtful and Caveat.NONE not in votes.values():
+    if rules.leads is Leads.WITH_INTACT_VOTE and Caveat.NONE not in votes.values():
         return Outcome.OPEN
     awaited = (peer for peer in state.other_voters if votes.get(peer) is None)
     return Outcome.WON if all(map(state.is_replaced, awaited)) else Outcome.OPEN
 
 
 def record_own_vote(state: State) -> Outcome:
-    caveat = Caveat.SUSPECT if state.log.recovering else Caveat.NONE
+    caveat = Caveat.NONE if rules_of(state.log).vote is Counts.ALWAYS else Caveat.SUSPECT
     return record_vote(state, state.me, True, caveat)
 
 

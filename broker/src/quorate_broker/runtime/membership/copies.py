@@ -8,24 +8,23 @@ Any other copy is *doubtful*, and so is an original whose copy has been in use. 
 until they have caught up with their leaders (`raft.trust`). A log without other replicas cannot
 catch up, and waits for an administrator (`replicas.quorum_recovery`).
 
-    copy --sealed--> unverified --the metadata has its last start--> up to date
-      |                  |
-      +--not sealed--> doubtful <--a broker or the metadata knows a later start-- any directory
-
-An unverified copy opens only its metadata log, which is suspect. Read next: `log.datadir`.
+An unverified copy opens only its metadata log, which is suspect. Read next: `core.trust`, which has
+the table of all states.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.membership.starts import History
 from quorate_broker.core.metadata.records import Member, Start
+from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.shared.clock import new_uuid
 from quorate_broker.shared.errors import KafkaError
@@ -45,7 +44,7 @@ ADVICE = (
 def resume(datadir: DataDir, is_takeover: bool) -> None:
     """Continue with a copied or outdated directory, as its original. Blocking."""
     datadir.resume(is_takeover)
-    if datadir.node.is_unverified:
+    if datadir.trust is DirectoryTrust.UNVERIFIED:
         log.info(
             "%s is a copy of a cleanly stopped broker's data directory. It is used as soon as the "
             "other brokers have confirmed that it is up to date",
@@ -67,9 +66,10 @@ class StartCheck:
     def __init__(self, datadir: DataDir) -> None:
         self._datadir = datadir
         self._is_counted = not datadir.node.has_full_history
-        self.known_start: int | None = None
-        """Set if the directory is doubtful: the number of the last start that the cluster knows.
-        The broker must then stop, and pass this number to `DataDir.mark_doubtful`."""
+        self._missing_start = 0
+        self.demote: Callable[[], None] | None = None
+        """Set once the directory must not be used as it is. The broker then stops, calls this
+        function to store the directory's new state, and starts again."""
 
     @property
     def history(self) -> History:
@@ -79,8 +79,9 @@ class StartCheck:
     def accepts(self, start: Start) -> bool:
         """Whether the directory may be used, although the cluster knows this start."""
         if self.history.lacks(start):
-            self.known_start = max(start[0], self.known_start or 0)
-        return self.known_start is None
+            self._missing_start = max(start[0], self._missing_start)
+            self.demote = functools.partial(self._datadir.mark_outdated, self._missing_start)
+        return self.demote is None
 
     async def record(self, parts: BrokerComponents) -> bool:
         """Record this start, if the feature level allows that. Returns False if the directory is
@@ -118,7 +119,7 @@ class StartCheck:
         controller, me = parts.controller, parts.peers.me
         if controller.image.feature_level < records.RECORDED_STARTS or not controller.caught_up:
             return
-        if self.known_start is not None or len(controller.members) == 1:
+        if self.demote is not None or len(controller.members) == 1:
             return
         with contextlib.suppress(KafkaError, OSError):
             await self._add_start(parts)
@@ -147,7 +148,7 @@ class StartCheck:
     async def _verify(self, parts: BrokerComponents, recorded: Start | None) -> bool:
         if recorded is not None and not self.accepts(recorded):
             return False
-        if not self._datadir.node.is_unverified:
+        if self._datadir.trust is not DirectoryTrust.UNVERIFIED:
             return True
         if recorded is None or not self.history.has(recorded):
             log.warning(
@@ -157,7 +158,7 @@ class StartCheck:
                 records.RECORDED_STARTS,
                 ADVICE,
             )
-            self.known_start = 0
+            self.demote = self.demote or self._datadir.reject_copy
             return False
         await parts.disks.call(self._datadir.confirm_copy)
         log.info("%s is up to date: the broker has not run since it was copied", self._datadir.path)

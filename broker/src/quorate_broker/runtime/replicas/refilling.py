@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import logging
 
+from quorate_broker.core import trust
 from quorate_broker.core.metadata.image import PartitionInfo
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
@@ -77,8 +78,7 @@ def _is_voter(local: Partition) -> bool:
 
 
 def _is_suspect_copy(local: Partition) -> bool:
-    suspicion = local.replica.log.suspicion
-    return suspicion is not None and suspicion.has_lost_votes
+    return trust.rules_of(local.replica.log).has_lost_votes
 
 
 def _has_former_disk(local: Partition, me: Member) -> bool:

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from quorate_broker.core import trust
 from quorate_broker.core.log import retired
 from quorate_broker.core.log.batched_sync import Steps, run_all_steps, run_steps
 from quorate_broker.core.log.cache_budget import CacheBudget
@@ -198,7 +199,7 @@ class ReplicaManager:
     @property
     def is_copy(self) -> bool:
         """Whether the replicas that are not open yet come from a copied data directory."""
-        return self._parts.datadir.may_lack_replicas
+        return self._parts.datadir.rules.founds is not trust.LogTrust.INTACT
 
     def get(self, topic_id: uuid.UUID, index: int) -> Partition | None:
         """Return a partition, after updating its state with the native extension's appends."""
@@ -305,11 +306,9 @@ class ReplicaManager:
         if wanted.founders is not None:
             founding = membership.of(map(_peer, wanted.founders)).encode()
         now_ms = parts.clock.wall_ms()
-        is_unverified = parts.datadir.node.is_unverified
-        if is_unverified:
+        if parts.datadir.trust is trust.DirectoryTrust.UNVERIFIED:
             yield from distrust.mark_steps(parts.disk, path, COPIED)
-        is_copy = is_unverified or parts.datadir.may_lack_replicas
-        facts = Group(founding, membership.is_replicated, is_copy, is_one_of_many)
+        facts = Group(founding, membership.is_replicated, self.is_copy, is_one_of_many)
         opened = yield from Log.open_steps(parts.disk, path, wanted.log, now_ms, facts)
         if wanted.has_other_voters and _is_copy_of_sole_voter(opened, parts.me):
             opened.corrupt = f"{path} is a copy from before the partition had other replicas"
@@ -556,7 +555,7 @@ class ReplicaManager:
 
 def _is_copy_of_sole_voter(opened: Log, me: Peer) -> bool:
     """Whether a copied log would elect its replica without asking any other replica."""
-    is_copy = opened.suspicion is not None and opened.suspicion.has_lost_votes
+    is_copy = trust.rules_of(opened).has_lost_votes
     return is_copy and membership.decode(opened.membership[1]).voter_sets == (frozenset({me}),)
 
 

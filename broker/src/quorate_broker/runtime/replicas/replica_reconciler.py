@@ -30,6 +30,7 @@ from quorate_broker.core.metadata.image import PartitionInfo, Topic
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.raft.messages import HardState
 from quorate_broker.core.raft.progress import NEVER_MS
+from quorate_broker.core.trust import DirectoryTrust, LogTrust, Opens
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.events.event_log import Kind
@@ -128,15 +129,15 @@ class ReplicaReconciler:
             await self._wait_for_trigger()
             self._triggered.clear()
             self._again = False
-            is_unverified = self._datadir.node.is_unverified
-            is_caught_up = self._parts.controller.caught_up and not is_unverified
+            opens_all = self._datadir.rules.opens is Opens.ALL
+            is_caught_up = self._parts.controller.caught_up and opens_all
             self._is_current = self._is_current or is_caught_up
             await self._open_missing()
             self._abort_interrupted_transactions()
             if is_caught_up:
                 await self._confirm_replicas()
                 self._all_tried.set()
-            if self._parts.controller.caught_up and not is_unverified:
+            if self._parts.controller.caught_up and opens_all:
                 await self._remove_deleted_topics()
                 await self._remove_moved_replicas()
             else:
@@ -195,14 +196,13 @@ class ReplicaReconciler:
         return True
 
     def _may_open(self, key: tuple[uuid.UUID, int]) -> bool:
-        is_copy = self._datadir.may_lack_replicas or self._datadir.node.is_unverified
-        is_stored = key in self._unknown and not is_copy
+        is_stored = key in self._unknown and self._datadir.trust is DirectoryTrust.TRUSTED
         return self._is_current or is_stored or self._parts.controller.is_surveyed
 
     async def _confirm_replicas(self) -> None:
         """Lets a copied data directory trust new logs again, once it has all of its former ones."""
         is_complete = not (self._again or self._parts.controller.image.deleted_topics)
-        if self._datadir.may_lack_replicas and is_complete:
+        if self._datadir.trust is not DirectoryTrust.TRUSTED and is_complete:
             with contextlib.suppress(OSError):  # the next pass tries again
                 await self._disks.call(self._datadir.confirm_replicas)
 
@@ -261,7 +261,8 @@ class ReplicaReconciler:
         Returns None if the group already exists, even if this broker has no log for it, or if a
         newer copy of the data directory may have had the only replica.
         """
-        if self._datadir.is_doubtful and not self.has_tried_all and info.voters == (self._me,):
+        is_doubtful = self._datadir.rules.founds is LogTrust.LOST
+        if is_doubtful and not self.has_tried_all and info.voters == (self._me,):
             return None
         is_new = self._disks.hard_state(group_name(topic.id, info.index)) == HardState()
         return info.founders if is_new and self._me in info.voters else None

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from crc32c import crc32c
 from msgspec import UNSET, structs
 
+from quorate_broker.core import trust
 from quorate_broker.core.log import checkpoint as checkpoints
 from quorate_broker.core.log.batched_sync import (
     Steps,
@@ -23,6 +24,7 @@ from quorate_broker.core.log.disk import Disk, Unsynced
 from quorate_broker.core.log.errors import CorruptLogError
 from quorate_broker.core.log.segments.files import opened
 from quorate_broker.core.log.suspicion import Suspicion
+from quorate_broker.core.trust import LogTrust
 
 CUT = ".cut"
 _STEP = 1 << 20
@@ -31,10 +33,12 @@ _LOGS_PER_SYNC = 64
 
 def add_suspicion(known: checkpoints.Checkpoint, suspicion: Suspicion) -> checkpoints.Checkpoint:
     """Returns the checkpoint with the mark. A lost log is trusted even less, and stays as it is."""
-    if known.recovering and not known.suspicion:
+    if (before := trust.of_log(known)) is LogTrust.LOST:
         return known
     merged = suspicion.merge(known.suspicion or None)
-    return structs.replace(known, recovering=True, suspicion=merged)
+    marked = structs.replace(known, recovering=True, suspicion=merged)
+    trust.check_log(max(before, LogTrust.SUSPECT), trust.of_log(marked))
+    return marked
 
 
 def mark_logs(disk: Disk, paths: Sequence[str], suspicion: Suspicion) -> None:
@@ -64,6 +68,7 @@ def mark_lost(disk: Disk, path: str) -> None:
     known = checkpoints.read(disk, path)
     assert known is not None, "the log has been opened before"
     lost = structs.replace(known, recovering=True, suspicion=UNSET, pair=b"")
+    trust.check_log(LogTrust.LOST, trust.of_log(lost))
     replace_file(disk, path, checkpoints.NAME, checkpoints.encode(lost))
 
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from msgspec import structs
 
+from quorate_broker.core import trust
 from quorate_broker.core.log import checkpoint as checkpoints
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import Disk, read_if_there
@@ -39,4 +40,5 @@ def _recovering(pair: bytes) -> checkpoints.Checkpoint:
     layout = Layout(index_interval=1)
     layout.control = ControlState((-1, b""))
     layout.recovering, layout.pair = True, pair
+    trust.check_log(trust.LogTrust.LOST, trust.of_log(layout))
     return structs.replace(checkpoints.from_layout(layout, -1, b""), sweeping=True)

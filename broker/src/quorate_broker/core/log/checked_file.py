@@ -1,0 +1,43 @@
+"""Small JSON files with a checksum, for facts that a broker can also do without."""
+
+from __future__ import annotations
+
+import logging
+from typing import TypeVar
+
+import msgspec
+from crc32c import crc32c
+
+from quorate_broker.core.log.batched_sync import replace_file
+from quorate_broker.core.log.disk import Disk, read_if_there
+
+log = logging.getLogger("quorate_broker.log.checked_file")
+
+T = TypeVar("T")
+
+
+class _File(msgspec.Struct, frozen=True):
+    checksum: str
+    content: msgspec.Raw
+
+
+def write(disk: Disk, folder: str, name: str, value: object) -> None:
+    """Replaces the file, durably. Blocking; raises OSError."""
+    content = msgspec.json.encode(value)
+    file = _File(f"{crc32c(content):08x}", msgspec.Raw(content))
+    replace_file(disk, folder, name, msgspec.json.encode(file) + b"\n")
+
+
+def read(disk: Disk, folder: str, name: str, kind: type[T]) -> T | None:
+    """Returns None if the file is missing or damaged. Blocking; raises OSError."""
+    if (stored := read_if_there(disk, f"{folder}/{name}")) is None:
+        return None
+    try:
+        file = msgspec.json.decode(stored, type=_File)
+        if file.checksum == f"{crc32c(bytes(file.content)):08x}":
+            return msgspec.json.decode(file.content, type=kind)
+        reason = "its checksum does not match"
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+        reason = str(error)
+    log.warning("%s/%s cannot be read, and will be rewritten: %s", folder, name, reason)
+    return None

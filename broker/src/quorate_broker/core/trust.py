@@ -1,0 +1,165 @@
+"""How far a broker trusts a log and a data directory, and when their data can be given up.
+
+Both states are derived from stored fields (`of_log`, `DataDir.trust`). The code reads its rules
+from the two tables below, and checks every change of a state against them.
+
+A state only restricts what its replica may decide, and deletes nothing. Data is given up in three
+places:
+
+- A log that is not intact follows a leader, which replaces entries that it does not have itself.
+- A corrupt log, a log that is older than the leader's tombstones (`raft.purges`), and a directory
+  that the cluster has replaced move to retired/. An empty, lost log takes their place.
+- An administrator runs `recover` for a partition in which no log can win an election.
+
+Two intact directories can also belong to different histories of a cluster. That is a state of
+neither: their brokers refuse each other (`net.peers.handshake`). Read next: `raft.trust`.
+"""
+
+from __future__ import annotations
+
+import enum
+from typing import Final, NamedTuple, Protocol
+
+from msgspec import UnsetType
+
+
+class LogTrust(enum.IntEnum):
+    """The states of a log, from the most to the least trusted."""
+
+    INTACT = 0
+    SUSPECT = 1
+    """Recovery has cut off its end."""
+    COPIED = 2
+    """It may lack entries and votes, but no newer copy is known."""
+    DOUBTFUL = 3
+    """It may lack entries and votes, and a newer copy may exist."""
+    LOST = 4
+    """It is empty, or was revived from retired/."""
+
+
+class Counts(enum.Enum):
+    """When a replica's vote counts."""
+
+    ALWAYS = enum.auto()
+    IF_ALL_AGREE = enum.auto()
+    FOR_PARTNER = enum.auto()
+    """Only for the other of two voters, if that one is intact."""
+
+
+class Leads(enum.Enum):
+    """When a replica may become the leader."""
+
+    IF_ELECTED = enum.auto()
+    WITH_INTACT_VOTE = enum.auto()
+    NEVER = enum.auto()
+
+
+class LogRules(NamedTuple):
+    vote: Counts
+    leads: Leads
+    has_lost_votes: bool
+    """Whether it may have forgotten a vote. Its broker is not ready meanwhile (`refilling`)."""
+
+
+# A log can always become less trusted. It becomes INTACT when it has caught up with a leader, has
+# won an election, or was chosen by `recover`. There is no other change.
+LOGS: Final = {
+    LogTrust.INTACT:   LogRules(Counts.ALWAYS,       Leads.IF_ELECTED,       has_lost_votes=False),
+    LogTrust.SUSPECT:  LogRules(Counts.IF_ALL_AGREE, Leads.IF_ELECTED,       has_lost_votes=False),
+    LogTrust.COPIED:   LogRules(Counts.IF_ALL_AGREE, Leads.IF_ELECTED,       has_lost_votes=True),
+    LogTrust.DOUBTFUL: LogRules(Counts.IF_ALL_AGREE, Leads.WITH_INTACT_VOTE, has_lost_votes=True),
+    LogTrust.LOST:     LogRules(Counts.FOR_PARTNER,  Leads.NEVER,            has_lost_votes=False),
+}  # fmt: skip
+
+
+class DirectoryTrust(enum.Enum):
+    TRUSTED = enum.auto()
+    UNDECIDED = enum.auto()
+    """It is a copy, lacks a recorded start, or has a damaged append journal."""
+    UNVERIFIED = enum.auto()
+    """It is a complete copy of a clean stop, which may not have been the last one."""
+    COPIED = enum.auto()
+    """Its logs were marked as COPIED, and it may lack whole replicas."""
+    DOUBTFUL = enum.auto()
+    """Its logs were marked as DOUBTFUL, and it may lack whole replicas."""
+    CLONE = enum.auto()
+    """It was started while the same broker was running with another copy."""
+
+
+class Opens(enum.IntEnum):
+    """The logs that a broker opens. It deletes replicas and can be ready only with `ALL`."""
+
+    NONE = 0
+    METADATA = 1
+    ALL = 2
+
+
+class DirectoryRules(NamedTuple):
+    opens: Opens
+    founds: LogTrust
+    """The state of the empty log of a partition that seems new, and has no other replica."""
+    next: tuple[DirectoryTrust, ...]
+
+
+TRUSTED, UNDECIDED, UNVERIFIED, COPIED, DOUBTFUL, CLONE = DirectoryTrust
+DIRECTORIES: Final = {
+    # It ends when the broker learns that the directory lacks a recorded start.
+    TRUSTED:    DirectoryRules(Opens.ALL,      LogTrust.INTACT, (UNDECIDED, CLONE)),
+    # It ends when enough brokers have told what their own disks are (`genesis`).
+    UNDECIDED:  DirectoryRules(Opens.NONE,     LogTrust.LOST,   (UNVERIFIED, COPIED, DOUBTFUL,
+                                                                 CLONE)),
+    # It ends when the metadata shows whether the broker has run since (`copies`).
+    UNVERIFIED: DirectoryRules(Opens.METADATA, LogTrust.LOST,   (TRUSTED, COPIED, DOUBTFUL,
+                                                                 UNDECIDED, CLONE)),
+    # These two end when every replica has a folder again. Each log keeps its own state.
+    COPIED:     DirectoryRules(Opens.ALL,      LogTrust.COPIED, (TRUSTED, UNDECIDED, CLONE)),
+    DOUBTFUL:   DirectoryRules(Opens.ALL,      LogTrust.LOST,   (TRUSTED, UNDECIDED, CLONE)),
+    # It ends when an administrator deletes the file `clone`.
+    CLONE:      DirectoryRules(Opens.NONE,     LogTrust.LOST,   (UNDECIDED,)),
+}  # fmt: skip
+
+
+class Suspicion(Protocol):
+    """What a suspect log may have lost. See `log.suspicion`."""
+
+    @property
+    def former_end(self) -> tuple[int, int] | None: ...
+    @property
+    def has_lost_votes(self) -> bool: ...
+    @property
+    def needs_other_voter(self) -> bool: ...
+
+
+class Marked(Protocol):
+    """A log or its checkpoint."""
+
+    @property
+    def recovering(self) -> bool: ...
+    @property
+    def suspicion(self) -> Suspicion | UnsetType | None: ...
+
+
+def of_log(log: Marked) -> LogTrust:
+    if not log.recovering:
+        return LogTrust.INTACT
+    if (suspicion := log.suspicion) is None or isinstance(suspicion, UnsetType):
+        return LogTrust.LOST
+    if suspicion.needs_other_voter:
+        return LogTrust.DOUBTFUL
+    return LogTrust.COPIED if suspicion.has_lost_votes else LogTrust.SUSPECT
+
+
+def rules_of(log: Marked) -> LogRules:
+    return LOGS[of_log(log)]
+
+
+def check_log(before: LogTrust, after: LogTrust, *, has_recovered: bool = False) -> None:
+    """Asserts that a log may change its state in this way."""
+    is_allowed = after is LogTrust.INTACT if has_recovered else after >= before
+    assert is_allowed, f"a log cannot change from {before.name} to {after.name}"
+
+
+def check_directory(before: DirectoryTrust, after: DirectoryTrust) -> None:
+    """Asserts that a data directory may change its state in this way."""
+    is_allowed = after is before or after in DIRECTORIES[before].next
+    assert is_allowed, f"a data directory cannot change from {before.name} to {after.name}"

@@ -1,0 +1,122 @@
+"""The states of logs and data directories, and the changes between them."""
+
+import dataclasses
+import itertools
+import random
+
+import pytest
+from msgspec import UNSET, structs
+
+from quorate_broker.core import trust
+from quorate_broker.core.log import checkpoint, datadir, start_history
+from quorate_broker.core.log.datadir import DataDir
+from quorate_broker.core.log.recovery import distrust
+from quorate_broker.core.log.segments.control_state import ControlState
+from quorate_broker.core.log.segments.layout import Layout
+from quorate_broker.core.log.suspicion import COPIED, DOUBTFUL, Suspicion
+from quorate_broker.core.log.vote_journal import StateJournal
+from quorate_broker.core.trust import LogTrust
+from quorate_testkit.broker.fakes.simdisk import SimDisk
+
+MARKS = {LogTrust.SUSPECT: Suspicion(), LogTrust.COPIED: COPIED, LogTrust.DOUBTFUL: DOUBTFUL}
+
+
+def checkpoint_in(state):
+    layout = Layout(index_interval=1)
+    layout.control = ControlState((-1, b""))
+    stored = {"recovering": state is not LogTrust.INTACT, "suspicion": MARKS.get(state, UNSET)}
+    return structs.replace(checkpoint.from_layout(layout, -1, b""), **stored)
+
+
+@pytest.mark.parametrize(("before", "mark"), list(itertools.product(LogTrust, MARKS)))
+def test_a_mark_leaves_a_log_in_the_less_trusted_state(before, mark):
+    assert trust.of_log(checkpoint_in(before)) is before
+    marked = distrust.add_suspicion(checkpoint_in(before), MARKS[mark])
+    assert trust.of_log(marked) is max(before, mark)
+
+
+def test_a_log_gains_trust_only_by_recovering_fully():
+    trust.check_log(LogTrust.DOUBTFUL, LogTrust.INTACT, has_recovered=True)
+    with pytest.raises(AssertionError, match="from DOUBTFUL to INTACT"):
+        trust.check_log(LogTrust.DOUBTFUL, LogTrust.INTACT)
+    with pytest.raises(AssertionError, match="from LOST to SUSPECT"):
+        trust.check_log(LogTrust.LOST, LogTrust.SUSPECT, has_recovered=True)
+
+
+def reopen(disk, data=None):
+    if data is not None:
+        data.close()
+    return DataDir.open(disk, "/data", 1, f"start-{next(STARTS)}")
+
+
+STARTS = itertools.count()
+
+
+@pytest.fixture
+def disk():
+    disk = SimDisk(random.Random(1))
+    data = reopen(disk)
+    StateJournal.open(disk, data.journal_path).close()
+    data.save(dataclasses.replace(data.node, cluster_id="c", phase="formed", genesis={}))
+    data.seal()
+    data.close()
+    return disk
+
+
+def test_a_directory_stores_each_state_and_refuses_other_changes(disk):
+    disk = disk.copy()
+    data = reopen(disk)
+    assert data.trust is trust.UNDECIDED
+    with pytest.raises(AssertionError, match="UNDECIDED"):
+        data.confirm_copy()
+    data.resume(is_takeover=False)
+    data = reopen(disk, data)
+    assert data.trust is trust.UNVERIFIED
+    with pytest.raises(AssertionError, match="UNVERIFIED"):
+        data.confirm_replicas()
+    data.reject_copy()
+    data = reopen(disk, data)
+    assert data.trust is trust.DOUBTFUL
+    data.confirm_replicas()
+    data = reopen(disk, data)
+    assert data.trust is trust.TRUSTED
+    with pytest.raises(AssertionError, match="from TRUSTED to UNVERIFIED"):
+        data.save(dataclasses.replace(data.node, is_unverified=True))
+
+
+def test_a_clone_stays_unused_until_its_file_is_deleted_and_is_doubtful_then(disk):
+    (data := reopen(disk)).mark_clone()
+    data = reopen(disk, data)
+    assert data.trust is trust.CLONE
+    with pytest.raises(AssertionError, match="CLONE"):
+        data.resume(is_takeover=True)
+    disk.unlink("/data/clone")
+    (data := reopen(disk, data)).resume(is_takeover=True)
+    assert data.trust is trust.DOUBTFUL
+
+
+def rewrite_node_file(disk, **fields):
+    node = dataclasses.replace(datadir.read_node(disk, "/data"), **fields)
+    datadir._write_node(disk, "/data", node)
+
+
+def test_starts_that_an_older_version_erases_come_back_with_the_need_for_verification(disk):
+    disk = disk.copy()
+    (data := reopen(disk)).resume(is_takeover=False)
+    before = data.node
+    rewrite_node_file(disk, starts=0, start_ids=(), is_unverified=False)
+    data = reopen(disk, data)
+    assert (data.node.start_ids[:-1], data.trust) == (before.start_ids, trust.UNVERIFIED)
+
+
+def test_starts_that_an_older_version_adds_are_kept(disk):
+    rewrite_node_file(disk, starts=2, start_ids=("first", "by 0.5.0"))
+    assert reopen(disk).node.start_ids[:2] == ("first", "by 0.5.0")
+
+
+def test_a_damaged_copy_of_the_starts_is_written_again(disk):
+    handle = disk.open(f"/data/{start_history.NAME}")
+    disk.pwrite(handle, [b"7"], 50)
+    disk.close(handle)
+    assert start_history.read(disk, "/data") is None
+    assert reopen(disk).node.starts == start_history.read(disk, "/data").starts == 2
