@@ -14,7 +14,9 @@
     compare.py --kind mirroring [--load NAME]    lag, promotion, and a copy beside MirrorMaker 2
     compare.py --kind old-clusters [--load NAME] [--megabytes N] [--seconds N]
                                       new replicas, backlogs and compaction of accumulated data
-    compare.py --publish FILE         add results of one of these five kinds to its page
+    compare.py --kind links [--load NAME] [--system NAME]
+                                      long, narrow and full links, and 12 and 24 brokers
+    compare.py --publish FILE         add results of one of these six kinds to its page
 
 An interrupted run goes on where it was if it is started again on the same commit. Read next:
 `comparison/cases.py`.
@@ -120,7 +122,8 @@ def check_costs(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> 
             names = ", ".join(section.cases)
             parser.error(f"--kind {kind}, and no other kind, has the loads {names}")
     sizes = () if chosen.kind == cases.OLD_CLUSTERS else ("seconds", "megabytes")
-    for name in ("pure_python", "base", "system", "client", "brokers", *sizes):
+    system = () if chosen.kind == cases.LINKS and chosen.system != PREVIOUS else ("system",)
+    for name in ("pure_python", "base", *system, "client", "brokers", *sizes):
         if chosen.kind in page.SECTIONS and getattr(chosen, name):
             parser.error(f"--kind {chosen.kind} does not take --{name.replace('_', '-')}")
 
@@ -326,8 +329,10 @@ def measure_costs(chosen: argparse.Namespace, kind: str) -> None:
         debian.install(debian.C_COMPILER)
     if not chosen.quick:
         use_python_of_image()
-    rounds = chosen.rounds or (1 if chosen.quick else costs.ROUNDS)
-    scope = Scope(rounds, kinds=(kind,), are_loads_tiny=chosen.quick)
+    rounds = chosen.rounds or (1 if chosen.quick or kind == cases.LINKS else costs.ROUNDS)
+    scope = Scope(
+        rounds, kinds=(kind,), are_loads_tiny=chosen.quick, only_system=chosen.system or ""
+    )
     scope = dataclasses.replace(
         scope, old_megabytes=chosen.megabytes or 0, old_seconds=chosen.seconds or 0
     )

@@ -25,6 +25,8 @@ MIRRORING = "mirroring"
 """The kind of the cases in `mirroring/`, which run like those in `costs/`."""
 OLD_CLUSTERS = "old-clusters"
 """The kind of the cases in `old_clusters/`, which also run like those in `costs/`."""
+LINKS = "links"
+"""The kind of the cases in `links/`, which also run like those in `costs/`."""
 JAVA, LIBRDKAFKA = "java", "librdkafka"
 SOCKETS = "sockets"
 """The client that simulates thousands of producers. It is part of librdkafka's load program."""
@@ -84,6 +86,8 @@ class Scope:
     """If not 0, it replaces the amount of data in each case of an old cluster."""
     old_seconds: int = 0
     """If not 0, it replaces the duration of the long run."""
+    only_system: str = ""
+    """If set, the cases of limited links leave the other system out."""
 
 
 FULL = Scope(rounds=3)

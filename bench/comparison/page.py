@@ -14,6 +14,7 @@ from comparison.cases import (
     COSTS,
     JAVA,
     LIBRDKAFKA,
+    LINKS,
     MIRRORING,
     OLD_CLUSTERS,
     PARTITIONS,
@@ -22,6 +23,7 @@ from comparison.cases import (
 from comparison.charts import Chart
 from comparison.costs import series as costs
 from comparison.everyday import loads
+from comparison.links import series as links
 from comparison.mirroring import series as mirroring
 from comparison.old_clusters import series as old_clusters
 from comparison.restarts import report
@@ -41,7 +43,8 @@ OTHER_PAGES = (
     "A system that uses up the cores would have lower latencies on a larger machine."
     " Other pages cover [restarts](benchmarks-restarts.md),"
     " [applications](benchmarks-applications.md), [old clusters](benchmarks-old-clusters.md),"
-    " [mirroring](benchmarks-mirroring.md) and the [costs of features](benchmarks-costs.md)."
+    " [mirroring](benchmarks-mirroring.md), [limited links](benchmarks-links.md) and the"
+    " [costs of features](benchmarks-costs.md)."
 )
 METHOD = (
     "Each case has {rounds} rounds. Each table shows the median, with the minimum and the maximum"
@@ -90,9 +93,15 @@ FILES = {
     COSTS: costs.FILE,
     MIRRORING: mirroring.FILE,
     OLD_CLUSTERS: old_clusters.FILE,
+    LINKS: links.FILE,
 }
 """The results files of the kinds that can be published alone."""
-SECTIONS = {MIRRORING: mirroring.SECTION, OLD_CLUSTERS: old_clusters.SECTION, COSTS: costs.SECTION}
+SECTIONS = {
+    MIRRORING: mirroring.SECTION,
+    OLD_CLUSTERS: old_clusters.SECTION,
+    COSTS: costs.SECTION,
+    LINKS: links.SECTION,
+}
 """The kinds that have one table for each case."""
 WIDTH = 120
 END = "<!-- make bench rewrites everything above this line and keeps everything below it. -->"

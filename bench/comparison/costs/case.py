@@ -30,6 +30,7 @@ class Run:
     is_quick: bool
     chosen_megabytes: int = 0
     seconds: int = 0
+    system: str = ""
 
     def size(self, full: int) -> int:
         """Returns a count or a duration, which `--quick` reduces to a fiftieth."""

@@ -47,8 +47,8 @@ def measure_all(section: Section, found: Results, file: pathlib.Path) -> None:
             continue
         rounds: collections.Counter[str] = collections.Counter()
         with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
-            sizes = scope.old_megabytes, scope.old_seconds
-            run = Run(pathlib.Path(folder), scope.rounds, scope.are_loads_tiny, *sizes)
+            choices = scope.old_megabytes, scope.old_seconds, scope.only_system
+            run = Run(pathlib.Path(folder), scope.rounds, scope.are_loads_tiny, *choices)
             for label, values in section.cases[name].measure(run):
                 rounds[label] += 1
                 figures = ", ".join(f"{column} {value:.4g}" for column, value in values.items())
@@ -67,6 +67,8 @@ def merge(published: Results | None, new: Results) -> Results:
         raise ValueError(
             "the page describes the full sizes: measure without --megabytes and --seconds"
         )
+    if new.header.scope.only_system:
+        raise ValueError("the page compares both systems: measure without --system")
     if published is None or published.header.machine != new.header.machine:
         return new
     again = {sample.system: new.header.versions[sample.system] for sample in new.samples}
