@@ -35,6 +35,9 @@ def walk_batches(
 ]:
     """Returns the run with which `data` begins; see `quorate_broker.core.wire.ranges`."""
 
+def drop_empty_batches(data: _Buffer) -> tuple[bytes, int] | None:
+    """See `quorate_broker.core.wire.ranges.drop_empty`. Raises ValueError."""
+
 def rewrite_batches(data: _Buffer, term: int | None, distance: int) -> bytearray:
     """Copies whole batches with another term or other producer ids. Raises ValueError."""
 

@@ -6,10 +6,8 @@
 from __future__ import annotations
 
 import asyncio
-import functools
-import gc
 import pathlib
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 
@@ -18,12 +16,11 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorate_broker.core.wire import batch
 from quorate_broker.shared.errors import ErrorCode
-from quorate_testbed import golang, nodejs
 from quorate_testkit.broker import processes
-from quorate_testkit.broker.clients import kafka_client, scenario_clients
+from quorate_testkit.broker.clients import kafka_client, libraries
 from quorate_testkit.broker.clients.clients import Member, Refused
-from quorate_testkit.broker.clients.scenario_clients import Program, ScenarioClient
-from quorate_testkit.broker.kafka import kafka_tools
+from quorate_testkit.broker.clients.libraries import CLIENTS
+from quorate_testkit.broker.clients.scenario_clients import ScenarioClient
 from quorate_testkit.broker.processes import eventually
 
 pytestmark = [
@@ -32,40 +29,12 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:unclosed <socket.socket:ResourceWarning"),
 ]
 
-HERE = pathlib.Path(__file__).parent
 REBALANCE_ERRORS = (
     ErrorCode.ILLEGAL_GENERATION,
     ErrorCode.UNKNOWN_MEMBER_ID,
     ErrorCode.REBALANCE_IN_PROGRESS,
 )
 PATIENCE_S = 60.0
-WITHOUT_PLUGINS = ("none", "gzip", "snappy")
-"""KafkaJS has no others in JavaScript."""
-
-
-def java(jars: pathlib.Path, bootstrap: str) -> ScenarioClient:
-    """Kafka's own."""
-    return Program([*kafka_tools.from_source(jars, HERE / "Client.java"), bootstrap])
-
-
-def in_go(library: str, _: pathlib.Path, bootstrap: str) -> ScenarioClient:
-    return Program([str(golang.program(HERE / "golang")), library, bootstrap])
-
-
-def kafkajs(_: pathlib.Path, bootstrap: str) -> ScenarioClient:
-    return Program(["node", str(nodejs.program(HERE / "kafkajs")), bootstrap], WITHOUT_PLUGINS)
-
-
-CLIENTS: dict[str, Callable[[pathlib.Path, str], ScenarioClient]] = {
-    "java": java,
-    "franz-go": functools.partial(in_go, "franz"),
-    "franz-go-newer-groups": functools.partial(in_go, "franz-consumer"),
-    "sarama": functools.partial(in_go, "sarama"),
-    "kafkajs": kafkajs,
-    "librdkafka": lambda _, bootstrap: scenario_clients.confluent(bootstrap),
-    "kafka-python": lambda _, bootstrap: scenario_clients.kafka_python(bootstrap),
-    "aiokafka": lambda _, bootstrap: scenario_clients.aio_kafka(bootstrap),
-}
 
 
 @pytest.fixture(scope="module")
@@ -77,12 +46,8 @@ def brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[processes.Clus
 
 @pytest.fixture(scope="module")
 def clients(brokers: processes.Cluster, jars: pathlib.Path) -> Iterator[dict[str, ScenarioClient]]:
-    made = {name: start(jars, brokers.bootstrap) for name, start in CLIENTS.items()}
-    yield made
-    for one in made.values():
-        one.close()
-    made.clear()
-    gc.collect()  # a leaked socket would otherwise fail a test of another module
+    with libraries.running(CLIENTS, jars, brokers.bootstrap) as made:
+        yield made
 
 
 @pytest.fixture(params=CLIENTS)

@@ -25,6 +25,8 @@ const MAX_WAIT_MS: i32 = 600_000;
 /// skip to the fetch offset, or to complete a large batch.
 const MAX_READS: usize = 8;
 const LEAST_READ_BYTES: usize = 64 << 10;
+/// If skipped batches divide a partition's records into more pieces, they are copied into one.
+const MAX_PIECES: usize = 16;
 
 /// One partition, as Python has described it.
 pub struct Source {
@@ -482,7 +484,7 @@ fn read_file(
         let size = left.min(limit.max(least).max(LEAST_READ_BYTES));
         require((least..=MAX_RESPONSE_BYTES).contains(&size))?;
         let Read::Done(chunk) = files.read(cursor, least, size, end)? else {
-            (found.is_cold, found.size) = (true, size.min(limit));
+            (found.is_cold, found.size, found.cursor) = (true, size.min(limit), None);
             return Some(found);
         };
         let (mut begin, mut at) = (0, 0);
@@ -503,20 +505,27 @@ fn read_file(
             at += size;
             (cursor.position, cursor.offset) = (cursor.position + size as u64, stored.next_offset);
             cursor.term = stored.leader_epoch;
-            // Some clients make no progress if a response has only batches without records.
-            let is_skipped = stored.is_internal() || (stored.is_empty && found.size == 0);
+            // Only Python sends an empty batch; see `fetch.empty_batches`.
+            let is_skipped = stored.is_internal() || stored.is_empty;
             if is_skipped || cursor.offset <= offsets.start {
                 found.add_piece(chunk.slice(begin..at - size));
                 begin = at;
             } else {
                 found.size += size;
                 found.has_zstd |= stored.is_zstd;
+                found.next_offset = cursor.offset;
+            }
+            if cursor.offset == found.next_offset {
+                found.cursor = Some(cursor); // the consumer continues before any skipped offsets
             }
         }
         if found.size > 0 {
             found.add_piece(chunk.slice(begin..at));
-            (found.cursor, found.next_offset) = (Some(cursor), cursor.offset);
-            files.expect(cursor, size.min(left - at), end);
+            if found.records.len() > MAX_PIECES {
+                found.records = vec![found.records.concat().into()];
+            }
+            let next = found.cursor?;
+            files.expect(next, size.min((end - next.position) as usize), end);
             return Some(found);
         }
     }

@@ -83,6 +83,20 @@ pub fn walk_batches<'py>(
 }
 
 #[pyfunction]
+pub fn drop_empty_batches(
+    py: Python<'_>,
+    data: PyBuffer<u8>,
+) -> PyResult<Option<(Bound<'_, PyBytes>, usize)>> {
+    let buffer = Contiguous::new(data)?;
+    let data = buffer.as_slice();
+    let (parts, last_at) = ranges::find_filled(data)
+        .ok_or_else(|| PyValueError::new_err("a batch is invalid or cut short"))?;
+    let parts: Vec<_> = parts.into_iter().map(|part| &data[part]).collect();
+    let has_empty = parts.iter().map(|part| part.len()).sum::<usize>() < data.len();
+    Ok(has_empty.then(|| (PyBytes::new(py, &parts.concat()), last_at)))
+}
+
+#[pyfunction]
 pub fn rewrite_batches(
     py: Python<'_>,
     data: PyBuffer<u8>,

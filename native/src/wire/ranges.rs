@@ -2,6 +2,7 @@
 //! explains the terms.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use bytes::BufMut;
 
@@ -338,6 +339,26 @@ pub fn walk(data: &[u8], goal: &Goal, mut index: Option<&mut Index>) -> Run {
     };
     run.notable = producers.finish();
     run
+}
+
+/// Returns the parts of `data` that hold batches with records, and the position of the last such
+/// batch in these parts. Returns None unless `data` consists of whole batches.
+pub fn find_filled(data: &[u8]) -> Option<(Vec<Range<usize>>, usize)> {
+    let (mut parts, mut at) = (Vec::<Range<usize>>::new(), 0);
+    let (mut kept, mut last_at) = (0, 0);
+    while at < data.len() {
+        let header = Header(data[at..].first_chunk()?);
+        let end = Some(at + header.measure()?.0).filter(|&end| end <= data.len())?;
+        if !header.0.ends_with(&[0; 4]) {
+            match parts.last_mut() {
+                Some(part) if part.end == at => part.end = end,
+                _ => parts.push(at..end),
+            }
+            (last_at, kept) = (kept, kept + end - at);
+        }
+        at = end;
+    }
+    Some((parts, last_at))
 }
 
 /// Gives all batches this term, and adds `distance` to their producer ids. Returns None unless

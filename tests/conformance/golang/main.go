@@ -1,5 +1,5 @@
-// Clients in Go, for tests: franz|franz-consumer|sarama BOOTSTRAP. The second one joins groups by the
-// newer protocol (KIP-848). Each line of the input is a command, and each has
+// Clients in Go, for tests: franz|franz-consumer|sarama|kafka-go BOOTSTRAP. The second one joins groups
+// by the newer protocol (KIP-848). Each line of the input is a command, and each has
 // one line of output: "ok …", or "error CODE …" with Kafka's error code (-1: it has none).
 //
 //	create TOPIC PARTITIONS
@@ -59,6 +59,8 @@ func main() {
 		library = &franz{bootstrap: bootstrap, groups: newer}
 	case "sarama":
 		library = &saramaClient{bootstrap: bootstrap}
+	case "kafka-go":
+		library = &kafkaGo{franz{bootstrap: bootstrap}}
 	case "reader":
 		panic(read(bootstrap, os.Args[3], os.Args[4]))
 	}

@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from quorate_broker.core.wire import batch, range_reference, ranges
+from quorate_broker.core.wire import batch, compacted, range_reference, ranges
 from quorate_broker.core.wire.ranges import Goal, IndexState, Stop
 from quorate_broker.shared import native
 from quorate_testkit.broker.harnesses.mixed_batches import MixedBatches
@@ -100,6 +100,16 @@ def test_an_internal_entry_is_a_run_of_its_own(implementation):
         (1, True),
     ]
     assert ranges.find_position(data, 3) == len(internal(0)) + 3 * SIZE
+
+
+@pytest.mark.parametrize("pattern", ["r", "-", "--", "rr", "-r", "r-", "-rr--r-r--"])
+def test_empty_batches_are_dropped(implementation, pattern):
+    made = [plain(n) if one == "r" else compacted.gap(n, n, 1) for n, one in enumerate(pattern)]
+    kept = [one for one in made if not batch.is_empty(one)]
+    found = ranges.drop_empty(memoryview(b"".join(made)))
+    assert b"".join(found) == b"".join(kept)
+    if kept and kept != made:
+        assert found[-1] == kept[-1]
 
 
 def test_a_rewrite_changes_terms_and_producers_and_keeps_the_checksums_valid(implementation):

@@ -8,7 +8,7 @@ import pytest
 
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import delete_records, fetch, metadata, produce
-from quorate_broker.interfaces.kafka.fetch import fetch_wait
+from quorate_broker.interfaces.kafka.fetch import empty_batches, fetch_wait
 from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.clients.busy_clients import VERSION, BusyConsumer, BusyProducer
 from quorate_testkit.broker.clients.kafka_client import (
@@ -324,7 +324,9 @@ def test_compacted_batches_are_served_as_by_python(tmp_path):
         await broker.end_idle_loans()
         assert batch.is_empty(partition.scan(0, 1, end)[0])
         for offset in range(0, end, 3):
-            expected, client = b"".join(partition.read(offset, 1 << 20)), await broker.connect()
+            expected = b"".join(empty_batches.drop(partition.read(offset, 1 << 20)))
+            assert all(header.count for _, header in batch.headers(expected))
+            client = await broker.connect()
             before = broker.traffic.native_fetched_bytes
             response = await client.ask(fetch_request("t", offset), VERSION)
             assert bytes(response.responses[0].partitions[0].records) == expected

@@ -193,6 +193,16 @@ def _is_unusual(header: BatchHeader, data: memoryview, at: int) -> bool:
     return header.is_control and transaction_marker.parse_usual(header, data, at) is None
 
 
+def drop_empty(data: memoryview) -> tuple[bytes, int] | None:
+    """Implements `ranges.drop_empty` for one buffer. Returns None if no batch is empty, and
+    otherwise the other batches and the position of the last one."""
+    kept = [data[at : at + header.size] for at, header in batch.headers(data) if header.count]
+    size = sum(map(len, kept))
+    if size == len(data):
+        return None
+    return b"".join(kept), size - len(kept[-1]) if kept else 0
+
+
 def rewrite(data: Buffer, term: int | None, distance: int, pause: Callable[[], None]) -> bytearray:
     """Implements `ranges.rewrite`."""
     copy = bytearray(data)

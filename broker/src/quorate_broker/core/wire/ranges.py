@@ -145,6 +145,21 @@ def find_position(data: Buffer, offset: int) -> int:
     return 0 if passed is None else len(passed.data)
 
 
+def drop_empty(data: memoryview) -> list[memoryview]:
+    """Returns the verified batches of `data` that have records. If any batch was left out, the last
+    buffer holds exactly one batch."""
+    if not batch.has_more(data):
+        return [] if batch.is_empty(data) else [data]
+    if _implementation.is_native:
+        found = native.extension.drop_empty_batches(data)
+    else:
+        found = range_reference.drop_empty(data)
+    if found is None:
+        return [data]
+    kept, last_at = memoryview(found[0]), found[1]
+    return [part for part in (kept[:last_at], kept[last_at:]) if part]
+
+
 def rewrite(data: Buffer, term: int | None = None, producer_distance: int = 0) -> bytearray:
     """Returns a copy of verified batches that have this term, and whose producer ids are greater by
     `producer_distance`, modulo 2^63."""

@@ -80,8 +80,14 @@ class Pending(Generic[Response_co]):
     """
 
     futures: tuple[asyncio.Future[Any], ...]
-    finish: Callable[[], Response_co | Coroutine[Any, Any, Response_co]]
-    """Returns a coroutine if the response takes several passes of the event loop."""
+    finish: Callable[
+        [],
+        Response_co
+        | Pending[Response_co]
+        | Coroutine[Any, Any, Response_co | Pending[Response_co]],
+    ]
+    """Returns a coroutine if the response takes several passes of the event loop, and another
+    `Pending` if the request has to wait again."""
     abandon: Callable[[], None] | None = None
 
 

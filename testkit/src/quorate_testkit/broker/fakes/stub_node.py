@@ -560,11 +560,11 @@ async def ask(node: BrokerContext, request: object, version: int, **call: Any) -
     answer = route.handle(node, Call(version, **({"listener": LISTENER} | call)), request)
     if asyncio.iscoroutine(answer):
         answer = await answer
-    if isinstance(answer, Pending):
+    while isinstance(answer, Pending):
         if answer.futures:
             await asyncio.wait(answer.futures)
         answer = answer.finish()
-        return await answer if asyncio.iscoroutine(answer) else answer
+        answer = await answer if asyncio.iscoroutine(answer) else answer
     return answer.response if isinstance(answer, CloseAfterResponse) else answer
 
 

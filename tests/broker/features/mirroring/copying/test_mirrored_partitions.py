@@ -7,6 +7,7 @@ import pytest
 from quorate_broker.core.partition.mirror_mark import Phase
 from quorate_broker.core.raft import following
 from quorate_broker.core.wire import batch
+from quorate_broker.core.wire.messages import offset_commit, offset_fetch
 from quorate_broker.core.wire.messages import offset_for_leader_epoch as epochs
 from quorate_broker.core.wire.messages import write_txn_markers as markers
 from quorate_broker.features.mirroring.copying import fetcher
@@ -94,6 +95,24 @@ async def test_a_consumer_that_is_ahead_waits_and_learns_where_the_copy_ended(
     target.kill()
     await target.start()
     assert await end_of_epoch(target, epoch) == 2
+
+
+@on_two_clusters()
+async def test_a_commit_with_epoch_zero_does_not_return_to_the_end_of_the_copy(
+    source: Site, target: Site
+):
+    await (await mirror(source, target)).promote("t", force=True)
+    await target.write("t", b"2", b"3")
+    await target.commit("g", "t", 2)
+    one = offset_commit.OffsetCommitRequestPartition(committed_offset=3, committed_leader_epoch=0)
+    topic = offset_commit.OffsetCommitRequestTopic(
+        name="t", topic_id=target.image.topics["t"].id, partitions=[one]
+    )
+    await target.gateway.ask(1, offset_commit.OffsetCommitRequest(group_id="g", topics=[topic]))
+    assert await end_of_epoch(target, 0) == 2, "for a consumer that comes from the source"
+    answer = await target.gateway.ask(1, offset_fetch.OffsetFetchRequest(group_id="g", topics=None))
+    (found,) = answer.topics[0].partitions
+    assert (found.committed_offset, found.committed_leader_epoch) == (3, -1)
 
 
 @on_two_clusters()

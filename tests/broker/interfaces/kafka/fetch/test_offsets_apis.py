@@ -134,7 +134,7 @@ class TestOffsetForLeaderEpoch:
 
     @pytest.mark.parametrize(
         ("asked", "epoch", "end"),
-        [(5, 5, 4), (4, 3, 2), (3, 3, 2), (1, 1, 1), (0, -1, -1), (6, -1, -1), (-1, -1, -1)],
+        [(5, 5, 4), (4, 3, 2), (3, 3, 2), (1, 1, 1), (0, 0, 4), (6, -1, -1), (-1, -1, -1)],
     )
     def test_the_greatest_epoch_not_above_and_its_end(
         self, node: StubNode, partition: MemoryPartition, asked: int, epoch: int, end: int

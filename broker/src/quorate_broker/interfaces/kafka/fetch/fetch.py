@@ -1,11 +1,11 @@
 """Fetch (1): return record batches, immediately or when enough data is available.
 
-The response contains whole batches from below the high watermark, exactly as they are stored. If
-the fetch offset is inside a batch, the response starts with that batch. `fetch_wait` decides when
-to respond. It counts the available bytes without reading them, so the records are read only once.
-Data that is not in memory is read and verified in a thread first. In a fetch session,
-`fetch_sessions` first adds the session's partitions to the request, and afterwards removes the
-unchanged partitions from the response.
+The response contains whole batches from below the high watermark, exactly as they are stored,
+except for `empty_batches`. If the fetch offset is inside a batch, the response starts with that
+batch. `fetch_wait` decides when to respond. It counts the available bytes without reading them, so
+the records are read only once. Data that is not in memory is read and verified in a thread first.
+In a fetch session, `fetch_sessions` first adds the session's partitions to the request, and
+afterwards removes the unchanged partitions from the response.
 
 A fetch offset beyond the log end offset may mean that this broker has lost its leadership without
 noticing. A client that receives OFFSET_OUT_OF_RANGE resets its position (`auto.offset.reset`), so
@@ -36,7 +36,13 @@ from quorate_broker.interfaces.kafka.context import (
     Result,
     is_remote,
 )
-from quorate_broker.interfaces.kafka.fetch import fetch_wait, moves, remote_wait, replica_selection
+from quorate_broker.interfaces.kafka.fetch import (
+    empty_batches,
+    fetch_wait,
+    moves,
+    remote_wait,
+    replica_selection,
+)
 from quorate_broker.interfaces.kafka.fetch.context import FetchContext
 from quorate_broker.interfaces.kafka.fetch.fetch_sessions import TOPIC_IDS_SINCE_VERSION, Finish
 from quorate_broker.interfaces.kafka.topics import lookup
@@ -77,8 +83,14 @@ class _Fetch:
         cached = context.fetch_sessions.count_partitions(request.session_id)
         self._may_pause = max(named, cached) > PARTITIONS_AT_ONCE
         self._finish: Finish | None = None
+        self._end_ms = context.clock.monotonic_ms() + request.max_wait_ms
+        if request.max_wait_ms > 0:
+            self._end_ms += empty_batches.ROUNDING_MS
         self._warming: tuple[asyncio.Future[object], ...] = ()
         """The reads from the disk. Their data stays in memory as long as this object."""
+        self._passed: empty_batches.Passed = {}
+        self._is_allowed = False
+        """Whether the client may read all topics. Otherwise, the error is sent immediately."""
         self._rounds: Sequence[tuple[PartitionView, asyncio.Future[Any]]] = ()
         """The partitions whose leadership a majority was asked to confirm."""
 
@@ -103,41 +115,56 @@ class _Fetch:
         allowed = yield from pacing.collect(_may_read(context, call, it) for it in request.topics)
         readable = list(itertools.compress(request.topics, allowed))
         self._warming, remote, electing = yield from _warm(context, call, request, readable)
-        wait = (
-            remote_wait.RemoteWait(context, call, request, remote)
-            if remote
-            else fetch_wait.Wait(context, call, request)
-        )
-        if (yield from wait.is_needed()) and all(allowed):  # an error is sent immediately
-            yield from wait.begin(self._may_pause)
-            return Pending((wait.done, *self._warming), self._respond, wait.end)
+        self._is_allowed = all(allowed)
+        if pending := (yield from self._wait(request, remote)):
+            return pending
         if electing and request.max_wait_ms > 0:  # the error can soon name the new leader
             end_ms = context.clock.monotonic_ms() + min(request.max_wait_ms, RESTARTS.election_ms)
             elected = elections.wait(context, electing, end_ms)
             return Pending((elected, *self._warming), self._respond)
         if self._warming:
             return Pending(self._warming, self._respond)
-        reading = _ResponseBuilder(context, call, request)
+        reading = _ResponseBuilder(context, call, request, self._passed)
         response = yield from reading.build()
         if not reading.beyond:
-            return self._apply_session(response)
+            return (yield from self._wait_or_send(reading, response))
         self._rounds = yield from pacing.collect(
             (view, view.confirm_leadership()) for view in reading.beyond
         )
         return Pending(tuple(asked for _, asked in self._rounds), self._respond)
 
-    def _respond(self) -> fetch.FetchResponse | Coroutine[Any, Any, fetch.FetchResponse]:
+    def _wait(
+        self, request: fetch.FetchRequest, remote: Sequence[remote_wait.Position]
+    ) -> Steps[Pending[fetch.FetchResponse] | None]:
+        """Begin to wait for records, unless there is a reason to respond now."""
+        wait = (
+            remote_wait.RemoteWait(self._context, self._call, request, remote)
+            if remote
+            else fetch_wait.Wait(self._context, self._call, request)
+        )
+        if not ((yield from wait.is_needed()) and self._is_allowed):
+            return None
+        yield from wait.begin(self._may_pause)
+        return Pending((wait.done, *self._warming), self._respond, wait.end)
+
+    def _respond(self) -> Fetched | Coroutine[Any, Any, Fetched]:
         return self.run(self._read())
 
-    def _read(self) -> Steps[fetch.FetchResponse]:
+    def _read(self) -> Steps[Fetched]:
         leading = {id(view) for view, asked in self._rounds if asked.exception() is None}
-        reading = _ResponseBuilder(self._context, self._call, self._request, leading)
-        return self._apply_session((yield from reading.build()))
+        reading = _ResponseBuilder(self._context, self._call, self._request, self._passed, leading)
+        return (yield from self._wait_or_send(reading, (yield from reading.build())))
 
-    def _apply_session(self, response: fetch.FetchResponse) -> fetch.FetchResponse:
-        if self._finish is None:
-            return response
-        return self._finish(response, self._context.clock.monotonic_ms())
+    def _wait_or_send(
+        self, reading: _ResponseBuilder, response: fetch.FetchResponse
+    ) -> Steps[Fetched]:
+        """Continue to wait if the available bytes have turned out to be empty batches."""
+        now_ms = self._context.clock.monotonic_ms()
+        if self._passed and reading.is_empty and now_ms < self._end_ms:
+            later = empty_batches.skip(self._request, self._passed, self._end_ms - now_ms)
+            if pending := (yield from self._wait(later, reading.missing)):
+                return pending
+        return response if self._finish is None else self._finish(response, now_ms)
 
 
 def _merge_repeated(request: fetch.FetchRequest) -> Steps[None]:
@@ -235,6 +262,7 @@ class _ResponseBuilder:
         context: FetchContext,
         call: Call,
         request: fetch.FetchRequest,
+        passed: empty_batches.Passed,
         confirmed: Collection[int] = (),
     ) -> None:
         self._context = context
@@ -247,8 +275,11 @@ class _ResponseBuilder:
         self._room = fetch_wait.max_bytes(context, request)
         self._rack = replica_selection.rack_of(context, request)
         self._is_stable = fetch_wait.is_stable(request)
-        self._is_empty = True
+        self.is_empty = True
         """Whether the response has no records yet."""
+        self._passed = passed
+        self.missing: list[remote_wait.Position] = []
+        """The records that follow empty batches, and still have to be downloaded."""
         self._led_elsewhere: list[tuple[Topic, Answer]] = []
 
     def build(self) -> Steps[fetch.FetchResponse]:
@@ -350,31 +381,47 @@ class _ResponseBuilder:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
         if offset >= fetch_wait.end_offset(view, self._is_stable):
             return (), []
-        if self._room <= 0 and not self._is_empty:
+        if self._room <= 0 and not self.is_empty:
             return (), []
         limit = min(one.partition_max_bytes, self._room)
-        if is_remote(view.state, offset):
-            batches, aborted = self._read_remote(topic, one, limit)
-        else:
-            batches = view.read(offset, limit, stable=self._is_stable)
-            aborted = self._aborted(view, offset, batches)
+        batches, aborted = self._read_past_empty(topic, view, one, limit)
+        if not batches or batch.is_empty(batches[0]):
+            return batches, []
         if self._call.version < _ZSTD_SINCE_VERSION and any(map(_has_zstd, batches)):
             raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
         size = sum(map(len, batches))
-        if size > self._room and not self._is_empty:
+        if size > self._room and not self.is_empty:
             # Only the first batch of a response may exceed the size limit, so leave these batches
             # out. Treat the response as full, so that the remaining partitions are not read.
             self._room = 0
             return (), []
-        self._is_empty = self._is_empty and not batches
+        self.is_empty = False
         self._room = max(0, self._room - size)
         view.fetched(size)
         return batches, aborted
 
-    def _read_remote(self, topic: Topic, one: fetch.FetchPartition, limit: int) -> Records:
+    def _read_past_empty(
+        self, topic: Topic, view: PartitionView, one: fetch.FetchPartition, limit: int
+    ) -> Records:
+        while True:
+            last, offset = self._passed.get(id(one), (None, one.fetch_offset))
+            if last is not None and offset >= fetch_wait.end_offset(view, self._is_stable):
+                return [last], []
+            stored, aborted = self._read_stored(topic, view, one.partition, offset, limit)
+            if not stored and last is not None and is_remote(view.state, offset):
+                self.missing.append(remote_wait.Position(topic.id, one.partition, offset))
+            if (batches := empty_batches.drop(stored)) or not stored:
+                return batches, aborted
+            self._passed[id(one)] = empty_batches.find_last(stored)
+
+    def _read_stored(
+        self, topic: Topic, view: PartitionView, index: int, offset: int, limit: int
+    ) -> Records:
+        if not is_remote(view.state, offset):
+            batches = view.read(offset, limit, stable=self._is_stable)
+            return batches, self._aborted(view, offset, batches)
         try:
-            remote = self._context.remote_partition(topic.id, one.partition)
-            found = remote.read(one.fetch_offset, limit)
+            found = self._context.remote_partition(topic.id, index).read(offset, limit)
         except KafkaError as error:
             if error.code is ErrorCode.REQUEST_TIMED_OUT:
                 return (), []

@@ -7,6 +7,9 @@ another leader has been elected. In that case, this leader confirms its leadersh
 of the replicas before it responds. Without this check, a consumer that has already read from the
 new leader could get a stale answer and reset its position needlessly.
 
+Raft's terms start at 1, so no record has epoch 0. kafka-go and Sarama commit that epoch when they
+know none, because it is Kafka's first. Epoch 0 therefore ends where the log ends.
+
 Source: KIP-320. Next: `context.PartitionView.end_offset_of_epoch`.
 """
 
@@ -83,10 +86,13 @@ async def _answer(
     except KafkaError as error:
         return _result(one.partition, _UNKNOWN, error.code)
     assert topic is not None, "a partition of this topic was found"
-    end = _end_of(view, one.leader_epoch)
-    copied_end = mirrored.end_of_source_epoch(topic, one.partition, one.leader_epoch)
+    epoch = one.leader_epoch
+    end = _end_of(view, epoch)
+    copied_end = mirrored.end_of_source_epoch(topic, one.partition, epoch)
     if copied_end is not None:
-        end = one.leader_epoch, max(copied_end, end[1])
+        end = epoch, max(copied_end, end[1])
+    elif epoch == 0:
+        end = epoch, view.state.next_offset
     return _result(one.partition, end, ErrorCode.NONE)
 
 

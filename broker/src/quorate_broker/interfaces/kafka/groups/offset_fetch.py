@@ -21,7 +21,7 @@ from quorate_broker.core.wire.messages import offset_fetch
 from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.kafka.groups import coordination
 from quorate_broker.interfaces.kafka.groups.context import GroupContext
-from quorate_broker.interfaces.kafka.topics import lookup, topic_names
+from quorate_broker.interfaces.kafka.topics import lookup, mirrored, topic_names
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -172,7 +172,18 @@ def _present_offset(context: GroupContext, kept: commands.CommittedOffset) -> Of
         return kept, ErrorCode.UNSTABLE_OFFSET_COMMIT
     is_current = _is_of_present_topic(context, kept)
     nothing = commands.CommittedOffset(kept.topic, kept.partition, -1)
-    return (kept if is_current else nothing), ErrorCode.NONE
+    return (_hide_epoch_zero(context, kept) if is_current else nothing), ErrorCode.NONE
+
+
+def _hide_epoch_zero(
+    context: GroupContext, kept: commands.CommittedOffset
+) -> commands.CommittedOffset:
+    """Some clients commit epoch 0 when they know none. In a copy of a topic, epoch 0 is the
+    source's and ends with the copied records, so it would send consumers back there."""
+    topic = context.image.topics.get(kept.topic) if kept.leader_epoch == 0 else None
+    if topic is None or mirrored.end_of_source_epoch(topic, kept.partition, 0) is None:
+        return kept
+    return kept._replace(leader_epoch=-1)
 
 
 def _is_of_present_topic(context: GroupContext, offset: commands.CommittedOffset) -> bool:

@@ -118,7 +118,7 @@ async def _handle(context: BrokerContext, call: Call, api_key: int, request: obj
         result = ROUTES[api_key].handle(context, call, request)
         if inspect.iscoroutine(result):
             result = await result
-        if isinstance(result, Pending):
+        while isinstance(result, Pending):
             result = await _finish(result)
     except CloseConnection as error:
         raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
