@@ -173,6 +173,9 @@ impl Connection {
                 Err(Errno::AGAIN) => return Stop::Incomplete(wanted),
                 Ok((0, _)) | Err(_) => break,
                 Ok((size, has_more)) => {
+                    if !self.is_client() {
+                        self.socket.received_ms.store(monotonic_ms(), Relaxed);
+                    }
                     tools.pacing.count(size);
                     is_readable = has_more;
                 }
@@ -300,7 +303,6 @@ impl Connection {
             }
             Kind::Link => {
                 let frame = bytes.split_to(size).freeze();
-                self.socket.received_ms.store(monotonic_ms(), Relaxed);
                 let may_go_on =
                     shared.borrower.offer_frame(id, &frame) || shared.mailbox.add_frame(id, frame);
                 (!may_go_on).then_some(Stop::Paused)

@@ -82,7 +82,7 @@ impl Shared {
         self.borrower.remove_client(id)
     }
 
-    /// When the last frame of a link arrived.
+    /// When the last bytes of a link arrived.
     pub fn find_received_ms(&self, id: SocketId) -> i64 {
         let sockets = read(&self.sockets);
         (sockets.get(&id)).map_or(i64::MIN, |it| it.received_ms.load(Relaxed))

@@ -50,7 +50,7 @@ pub struct Socket {
     /// Locked during system calls, which no other lock waits for.
     sending: Mutex<Sending>,
     unsent_bytes: AtomicUsize,
-    /// The time at which the last frame arrived, on a connection to another broker.
+    /// The time at which the last bytes arrived, on a connection to another broker.
     pub received_ms: AtomicI64,
 }
 

@@ -41,12 +41,13 @@ from quorate_broker.runtime.membership.gossip import GossipService
 from quorate_broker.runtime.membership.membership_reconciler import MembershipReconciler
 from quorate_broker.runtime.membership.peer_addresses import PeerAddresses
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
+from quorate_broker.runtime.metadata.fence import Fence
 from quorate_broker.runtime.replicas import offline_replicas
 from quorate_broker.runtime.replicas.fitness import Ranking
 from quorate_broker.runtime.replicas.hand_over import HandOver
 from quorate_broker.runtime.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.runtime.replicas.liveness import Liveness
-from quorate_broker.runtime.replicas.replica_manager import group_names
+from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, group_names
 from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.replicas.retired_logs import RetiredLogs
 from quorate_broker.runtime.resources import BrokerResources
@@ -76,6 +77,7 @@ class Broker:
         replicas.subscribe(broker)
         broker.config_publisher.subscribe(broker.context)
         broker.parts.controller.on_leading(broker._became_controller)
+        resources.peers.route_around(METADATA_GROUP, broker._route_changed)
         resources.view.attach(
             broker.parts,
             broker.flanking_nodes,
@@ -219,13 +221,14 @@ class Broker:
     async def _tick(self) -> None:
         """Run the broker's periodic work. Partitions have their own timers."""
         alive: list[int] = []
-        liveness = Liveness(self.parts)
+        liveness, fence = Liveness(self.parts), Fence(self.parts, lambda: self._view.servers)
         scheduler = self.parts.replica_manager.scheduler
         stalls = StallWatch(self.parts.disks, scheduler.health, self._clock.monotonic_ms())
         wrong_clocks: list[int] = []
         while True:
             now_ms = self._clock.monotonic_ms()
             liveness.tick(now_ms)
+            fence.tick(now_ms)
             if (collector := self._resources.environment.collector) is not None:
                 collector.review(scheduler.replica_count, now_ms)
             if self._view.serving and self.replica_reconciler.has_tried_all:
@@ -355,6 +358,15 @@ class Broker:
     def peer_lost(self, node_id: int) -> None:
         self._dns.forget(node_id)
         self.parts.replica_manager.scheduler.peer_lost(node_id)
+
+    def _route_changed(self, node_id: int) -> None:
+        """Send again what a broker may have missed when its link broke or began to work."""
+        metadata = self.parts.controller.partition
+        if metadata.state.leader_id == self._peers.me.node_id:
+            metadata.peer_lost(node_id)
+        elif metadata.state.leader_id == node_id:
+            metadata.wake()
+        self._gossip.send_all_soon()
 
     async def hand_over(self, timeout_ms: int) -> int:
         """Transfer this broker's leaderships before shutdown; see `HandOver.finish`."""

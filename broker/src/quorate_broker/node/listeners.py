@@ -11,6 +11,7 @@ import dataclasses
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from quorate_broker.core.security.sasl import AuthenticationUnavailable, Authenticator
 from quorate_broker.features.proxy import app as proxy_app
 from quorate_broker.features.proxy import throttling
 from quorate_broker.features.proxy.consumers import entry as consumer_entry
@@ -82,6 +83,13 @@ def _follow_limits(parts: BrokerComponents, servers: Sequence[server.Server]) ->
     limit()
 
 
+def _find_authenticator(broker: Broker) -> Authenticator:
+    """Raises AuthenticationUnavailable, which an HTTP port answers with 503, while it is fenced."""
+    if reason := broker.parts.controller.refusal:
+        raise AuthenticationUnavailable(f"this broker serves no clients, because {reason}")
+    return broker.context.authenticator
+
+
 async def _open_registry(
     stack: contextlib.AsyncExitStack, broker: Broker, security: SecurityState
 ) -> None:
@@ -90,7 +98,7 @@ async def _open_registry(
         parts.dynamic_config,
         parts.clock,
         settings.registry_authentication_required,
-        lambda: broker.context.authenticator,
+        lambda: _find_authenticator(broker),
     )
     https = make_https("Schema registry", settings.registry_tls, parts.clock)
     security.add_https("schema_registry", https)
@@ -112,7 +120,7 @@ async def _open_proxy(
         parts.dynamic_config,
         parts.clock,
         settings.proxy_authentication_required,
-        lambda: context.authenticator,
+        lambda: _find_authenticator(broker),
     )
     proxy = proxy_app.build(
         LocalPort(context, forwarded_appends.ProxyAppends(parts, context).append),

@@ -75,6 +75,18 @@ def _with_context(serve: Callable[[BrokerContext, bytes], Answer]) -> Handler:
     return lambda call: serve(call.broker.context, call.body)
 
 
+def _for_client(handler: Handler) -> Handler:
+    """Refuses a request that another broker makes for a client, while this broker is fenced."""
+
+    def serve(call: Call) -> Answer:
+        if reason := call.broker.parts.controller.refusal:
+            message = f"the leader serves no clients, because {reason}"
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, message)
+        return handler(call)
+
+    return serve
+
+
 def _refuse_while_starting(call: Call) -> NoReturn:
     raise still_starting()
 
@@ -90,14 +102,14 @@ HANDLERS: dict[str, Handler] = {
     reassignment_progress.METHOD: _with_parts(reassignment_progress.serve),
     replica_removal.METHOD: _with_parts(replica_removal.serve),
     marker_requests.METHOD: _with_context(marker_requests.serve),
-    on_behalf.METHOD: _with_context(on_behalf.serve),
+    on_behalf.METHOD: _for_client(_with_context(on_behalf.serve)),
     open_transactions.METHOD: _with_context(open_transactions.serve),
     read_offsets.METHOD: _with_context(read_offsets.serve),
     share_reminders.METHOD: _with_context(share_reminders.serve),
     share_states.METHOD: _with_context(share_states.serve),
     transactions.METHOD: _with_context(transactions.serve),
-    forwarded_appends.METHOD: lambda call: forwarded_appends.serve(
-        call.broker.context, call.body, call.bulk
+    forwarded_appends.METHOD: _for_client(
+        lambda call: forwarded_appends.serve(call.broker.context, call.body, call.bulk)
     ),
     controller.METHOD: _with_parts(lambda parts, body: parts.controller.serve(body, parts.peers)),
     metadata_propagation.METHOD: _with_parts(

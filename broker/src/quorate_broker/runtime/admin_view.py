@@ -177,7 +177,8 @@ class NodeView:
     def ready(self) -> bool:
         if not self.serving or self._require_parts().replica_manager.health.is_disk_hung:
             return False
-        return self._refill.is_complete(self._require_parts())
+        parts = self._require_parts()
+        return not parts.controller.refusal and self._refill.is_complete(parts)
 
     @property
     def image(self) -> Image:

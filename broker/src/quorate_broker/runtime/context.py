@@ -162,7 +162,8 @@ class NodeContext:
 
     @property
     def live_brokers(self) -> frozenset[int]:
-        return frozenset(i for i in self.image.brokers if self._parts.peers.alive(i))
+        running = frozenset(filter(self._parts.peers.alive, self.image.brokers))
+        return running - self._parts.leaders.fenced
 
     def partition(
         self, topic_id: uuid.UUID, index: int, *, refresh: bool = True

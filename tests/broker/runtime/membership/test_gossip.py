@@ -23,6 +23,7 @@ class Voice:
     """Peers that record the messages that are sent."""
 
     me = Peer(1, "disk-1")
+    detoured: tuple[int, ...] = ()
 
     def __init__(self) -> None:
         self.said: list[Gossip] = []

@@ -442,6 +442,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "balancer.load.threshold.percent": looked_up("30"),
     "balancer.load.window.ms": looked_up("500"),
     "balancer.mode": looked_up("off"),
+    "broker.isolation.timeout.ms": looked_up("60000"),
     "min.insync.replicas": min_insync,
     "log.cache.bytes": cache_bytes,
     "log.flush.interval.ms": flush_interval,

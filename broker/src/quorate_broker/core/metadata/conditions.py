@@ -26,6 +26,8 @@ class Trouble(enum.StrEnum):
     REPLICA_DAMAGED = "replica_damaged"
     RETIRED_FILES = "retired_files"
     RETIRED_LOGS = "retired_logs"
+    LINK_BROKEN = "link_broken"
+    BROKER_FENCED = "broker_fenced"
 
 
 class Condition(msgspec.Struct, frozen=True, omit_defaults=True):

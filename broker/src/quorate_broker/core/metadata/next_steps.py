@@ -23,6 +23,7 @@ class Remedy(enum.StrEnum):
     REATTACH_DISK = "reattach_disk"
     MATCH_DISKS = "match_disks"
     REPAIR_DISK = "repair_disk"
+    REPAIR_NETWORK = "repair_network"
     ENLARGE_DISK = "enlarge_disk"
     FREE_SPACE = "free_space"
     MOVE_RETIRED = "move_retired"

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from quorate_broker.core.metadata.conditions import Conditions
+from quorate_broker.core.metadata.conditions import Conditions, Trouble
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.raft.state import Role
@@ -104,6 +104,9 @@ class GossipService:
                 self._full.pop(group, None)
             is_elected = state.leader_id == self._peers.me.node_id  # but it is not serving yet
             leader_id = NO_LEADER if is_elected else state.leader_id
+            known = self._leaders.get(group)
+            if known.epoch == state.term and known.leader_id in self._peers.detoured:
+                return  # this replica does not hear its leader, whose own claims still arrive
             now_ms = self._replica_manager.clock.monotonic_ms()
             self._leaders.update_from_replica(group, state.term, leader_id, now_ms)
 
@@ -142,8 +145,8 @@ class GossipService:
         self._send(full.values(), tuple(self._lost), full=True)
 
     def send_all_soon(self) -> None:
-        """Send the full state on the next tick. If a leader replica on this broker has failed, its
-        followers learn of the failure from this message."""
+        """Send the full state on the next tick. From this message, followers learn that a leader
+        replica has failed, and a broker behind a broken link learns the leaders."""
         self._has_failure, self._due_ms = True, 0
 
     def announce_stop(self) -> None:
@@ -172,6 +175,7 @@ class GossipService:
             is_new = self._leaders.update_from_leader(lead)
             if is_new and (partition := manager.by_group(lead.group)) is not None:
                 manager.scheduler.review_leader(partition)
+        troubles = {one.kind for one in gossip.conditions or ()}
         before = sender in self._leaders.short, sender in self._leaders.hung
         if before != (gossip.short, gossip.hung):
             self._changed()
@@ -180,6 +184,7 @@ class GossipService:
             (self._leaders.stopping, gossip.stopping),
             (self._leaders.starting, gossip.starting),
             (self._leaders.hung, gossip.hung),
+            (self._leaders.fenced, Trouble.BROKER_FENCED in troubles),
             (self._leaders.relocated, gossip.relocated is True),
         ):
             (brokers.add if is_one else brokers.discard)(sender)
@@ -193,13 +198,22 @@ class GossipService:
         self._conditions.hear(sender, gossip.conditions or ())
         self._clock.hear(sender, gossip.wall_ms)
         manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
+        self._leaders.metadata_reports.pop(sender, None)
+        if gossip.metadata:
+            self._leaders.metadata_reports[sender] = gossip.metadata, manager.clock.monotonic_ms()
         if gossip.full:
-            self._wake_unclaimed(sender, gossip)
-            self._wake_leaders(gossip.lost)
-            for group in sorted(set(gossip.lost).difference(one.group for one in gossip.leads)):
-                self._leaders.drop_leader(group, sender)
+            self._apply_full_state(sender, gossip, Trouble.LINK_BROKEN in troubles)
         self._flanking_nodes.update_from_leader(gossip.flanking, gossip.term)
         return gossip.address
+
+    def _apply_full_state(self, sender: int, gossip: Gossip, has_broken_link: bool) -> None:
+        claimed = {lead.group for lead in gossip.leads}
+        if has_broken_link:  # a leader may have stepped down, and no successor can be elected
+            self._leaders.drop_unclaimed(sender, claimed)
+        self._wake_unclaimed(sender, gossip)
+        self._wake_leaders(gossip.lost)
+        for group in sorted(set(gossip.lost) - claimed):
+            self._leaders.drop_leader(group, sender)
 
     def _wake_unclaimed(self, sender: int, gossip: Gossip) -> None:
         claimed, lost = {lead.group: lead.term for lead in gossip.leads}, set(gossip.lost)
@@ -258,5 +272,6 @@ class GossipService:
             relocated=me in self._leaders.relocated or msgspec.UNSET,
             wall_ms=self._clock.own.wall_ms(),
             conditions=self._conditions.own or msgspec.UNSET,
+            metadata=self._leaders.metadata_report or msgspec.UNSET,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

@@ -94,6 +94,8 @@ class Controller:
         self._founders = group.founders
         self.is_surveyed = False
         """Whether recovery from a lost majority has begun; see `replay_uncommitted`."""
+        self.refusal = ""
+        """Why the image is too old to serve clients with, or empty; see `fence`."""
         self.applied_offset = metadata_propagation.AppliedOffset()
         self._dynamic_config = dynamic_config
         self._applied = applied

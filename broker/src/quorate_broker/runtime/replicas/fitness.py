@@ -29,7 +29,7 @@ class Fitness(enum.IntEnum):
     LOW_DISK_SPACE = enum.auto()
     """The broker serves consumers, but rejects records."""
     UNABLE = enum.auto()
-    """The broker is down or stopping, or its disk hangs."""
+    """The broker is down, stopping or fenced, or its disk hangs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,8 @@ class Ranking:
 
     def of_broker(self, node_id: int) -> Fitness:
         leaders = self.leaders
-        if node_id in leaders.stopping or node_id in leaders.hung or not self.is_alive(node_id):
+        is_out = node_id in leaders.stopping or node_id in leaders.hung or node_id in leaders.fenced
+        if is_out or not self.is_alive(node_id):
             return Fitness.UNABLE
         if node_id in leaders.short:
             return Fitness.LOW_DISK_SPACE

@@ -1,8 +1,8 @@
 """Gives this broker's leaderships to fitter brokers (`fitness`).
 
-A broker does so when it stops, while it is in maintenance mode, while its disk hangs, and while its
-disk space is low. In the last case it keeps the metadata and the coordinators, which it can still
-write. The transfers begin in waves (`turns`). Read next: `leader_balancer`, for the way back.
+A broker does so when it stops, while it is in maintenance mode or fenced, while its disk hangs, and
+while its disk space is low. In the last case it keeps the metadata and the coordinators, which it
+can still write. The transfers begin in waves (`turns`). Read next: `leader_balancer`, the way back.
 """
 
 from __future__ import annotations

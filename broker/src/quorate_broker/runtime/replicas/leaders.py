@@ -12,7 +12,7 @@ decreases. Read next: `metadata.controller`.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 
 import msgspec
 
@@ -21,6 +21,7 @@ from quorate_broker.core.metadata.membership.quorum_loss import Extent
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.interfaces.admin.view import AppliedSettings
 from quorate_broker.interfaces.kafka.context import Leadership
+from quorate_broker.runtime.metadata.freshness import Report
 from quorate_broker.shared.bounded_map import BoundedMap
 
 MAX_DELETED = 20_000
@@ -64,6 +65,7 @@ class Gossip(msgspec.Struct, frozen=True):
     - `relocated`: whether the broker may run on a snapshot (`tiering.service.relocation`).
     - `wall_ms`: the time on the broker's clock (`shared.cluster_clock`).
     - `conditions`: all that is wrong with the broker, in its own words (`metadata.conditions`).
+    - `metadata`: how far a cluster with a leader has committed (`metadata.freshness`).
     """
 
     leads: tuple[LeaderClaim, ...] = ()
@@ -83,6 +85,7 @@ class Gossip(msgspec.Struct, frozen=True):
     relocated: bool | msgspec.UnsetType = msgspec.UNSET
     wall_ms: int | None = None
     conditions: tuple[Condition, ...] | msgspec.UnsetType = msgspec.UNSET
+    metadata: Report | msgspec.UnsetType = msgspec.UNSET
 
 
 _NO_LEADER = Leadership()
@@ -117,6 +120,11 @@ class Leaders:
         """Brokers that are not ready for leaderships yet."""
         self.hung: set[int] = set()
         """Brokers whose disk hangs."""
+        self.fenced: set[int] = set()
+        """Brokers that refuse clients, because their metadata is too old (`metadata.fence`)."""
+        self.metadata_report: Report | None = None
+        self.metadata_reports: dict[int, tuple[Report, int]] = {}
+        """This broker's `Gossip.metadata`, and the last one of each other broker with its time."""
         self.held: dict[str, int] = {}
         """For each group, the offset up to which all replicas have the log (`LeaderClaim.held`)."""
         self.extents: dict[str, Extent] = {}
@@ -193,6 +201,12 @@ class Leaders:
         if known.leader_id == node_id:
             self._table[group] = Leadership(-1, known.epoch, ())
             self.version += 1
+
+    def drop_unclaimed(self, node_id: int, claimed: Container[str]) -> None:
+        """Record that a broker leads no groups besides `claimed`."""
+        for group in [one for one, known in self._table.items() if known.leader_id == node_id]:
+            if group not in claimed:
+                self.drop_leader(group, node_id)
 
     def remove(self, groups: Iterable[str], now_ms: int) -> None:
         """Remove the groups of deleted topics."""

@@ -1,10 +1,12 @@
 """Exchanges the shared heartbeats with the other brokers, and finds out which are reachable.
 
+A broker that is reached only through a third one is unreachable here, and its link is reported.
 Read next: `raft.shared_heartbeats` for their meaning, and `scheduler` for what a change causes.
 """
 
 from __future__ import annotations
 
+from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.settings.component_settings import topic_raft
 
@@ -31,3 +33,7 @@ class Liveness:
         if changed := scheduler.contacts.update(frames_ms, usable, since_ms):
             scheduler.contacts_changed(changed)
         scheduler.review(now_ms)
+        if detoured := tuple(peers.detoured):
+            self._parts.conditions.report(Condition(Trouble.LINK_BROKEN, brokers=detoured))
+        else:
+            self._parts.conditions.clear(Trouble.LINK_BROKEN)

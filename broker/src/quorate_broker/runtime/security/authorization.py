@@ -4,7 +4,8 @@ Some of its settings may change while the broker runs (`config.loading.watched_f
 
 The ACLs are part of the metadata. A starting broker may not have received all of them yet, and
 could miss an ACL that denies access. Until the broker has caught up, only super users are
-authorized, and no listener opens for clients. Read next: `security.authorizer`.
+authorized, and no listener opens for clients. `metadata.fence` does the same for a running broker
+that has fallen behind. Read next: `security.authorizer`.
 """
 
 from __future__ import annotations
@@ -90,8 +91,8 @@ class Authorization:
         return self._authorizer.grants_any(client, operation, resource)
 
     def acls(self) -> AclIndex | None:
-        """Return the ACLs of the committed metadata, or None until this broker has caught up."""
-        if self._controller is None:
+        """Return the ACLs of the committed metadata, or None while they may be outdated."""
+        if self._controller is None or self._controller.refusal:
             return None
         if not self._has_caught_up:
             self._has_caught_up = self._controller.caught_up

@@ -59,6 +59,7 @@ READ_AT_USE = frozenset(
         "balancer.load.threshold.percent",
         "balancer.load.window.ms",
         "balancer.mode",
+        "broker.isolation.timeout.ms",
         "connection.failed.authentication.delay.ms",
         "connections.max.reauth.ms",
         "dashboard.allowed.hosts",

@@ -128,6 +128,13 @@ class End:
         there = self._network.connected(self.me.node_id, node_id)
         return self._network.ends[node_id] if there else None
 
+    def route_around(self, group: str, on_change: Callable[[int], None]) -> None:
+        pass  # the simulator, which uses the real connections, tests the routes
+
+    @property
+    def detoured(self) -> Sequence[int]:
+        return ()
+
     def send(self, to: Peer, group: str, message: Message) -> None:
         end = self._end(to.node_id)
         if end is None or end.me != to:

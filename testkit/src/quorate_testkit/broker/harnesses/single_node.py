@@ -85,6 +85,13 @@ class NoPeers:
     def retire(self, retired: frozenset[Peer]) -> None:
         pass
 
+    def route_around(self, group: str, on_change: Callable[[int], None]) -> None:
+        pass  # the simulator, which uses the real connections, tests the routes
+
+    @property
+    def detoured(self) -> Sequence[int]:
+        return ()
+
     def send(self, to: Peer, group: str, message: Message) -> None:
         raise AssertionError("a single node has no peers")
 

@@ -16,6 +16,7 @@ from quorate_testkit.broker.simulation.backups import interference, mistake_run
 from quorate_testkit.broker.simulation.backups.run import BackupSimulation
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
 from quorate_testkit.broker.simulation.careers import run as careers
+from quorate_testkit.broker.simulation.links import run as links
 from quorate_testkit.broker.simulation.mirroring.run import MirroringSimulation
 from quorate_testkit.broker.simulation.mistakes import mistakes, site
 from quorate_testkit.broker.simulation.mistakes.run import MistakesSimulation
@@ -98,6 +99,11 @@ def run_catch_up(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return _run_without_collector(seed, lambda: catch_up.CatchUpSimulation(seed, write_line))
 
 
+def run_links(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of whole brokers between which links fail for a long time."""
+    return _run_without_collector(seed, lambda: links.LinksSimulation(seed, write_line))
+
+
 def run_backups(seed: int, write_line: LineWriter | None = None) -> Outcome:
     """Runs one seed of whole brokers that take backups."""
     return _run_without_collector(seed, lambda: BackupSimulation(seed, write_line))
@@ -164,6 +170,7 @@ TRANSACTIONS = Layer(
 )
 """The seeds of whole brokers that have transactions. None of them drops the oldest records."""
 CATCH_UP = Layer(run_catch_up, {20: catch_up.EVENTS})
+LINKS = Layer(run_links, {48: links.EVENTS})
 BACKUPS = Layer(
     run_backups,
     {
@@ -237,6 +244,7 @@ LAYERS = {
     "whole": WHOLE,
     "transactions": TRANSACTIONS,
     "catch-up": CATCH_UP,
+    "links": LINKS,
     "backups": BACKUPS,
     "backup-mistakes": BACKUP_MISTAKES,
     "registry": REGISTRY,

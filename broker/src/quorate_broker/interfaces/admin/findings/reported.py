@@ -58,8 +58,21 @@ MEANINGS: Final[dict[str, Meaning]] = {
         "A recovery continues with these logs, so leave them there.",
         (Remedy.RECOVER,),
     ),
+    Trouble.LINK_BROKEN: Meaning(
+        Severity.PROBLEM,
+        "The link from broker {broker} to {others} is broken. The brokers run, but replicate no "
+        "records to each other.",
+        (Remedy.REPAIR_NETWORK,),
+        is_cause=True,
+    ),
+    Trouble.BROKER_FENCED: Meaning(
+        Severity.PROBLEM,
+        "Broker {broker} refuses clients, because {reason}.",
+        (Remedy.REPAIR_DISK, Remedy.RESTART_BROKER),
+    ),
 }
 _CLEAR_RETIRED: Final = (Remedy.MOVE_RETIRED, Remedy.DELETE_RETIRED)
+_GIVE_UP_REPLICAS: Final = (Remedy.RECOVER, Remedy.BEGIN_EMPTY)
 _OF_LATER_VERSION: Final = Meaning(
     Severity.PROBLEM, "Broker {broker} reports: {reason}.", (Remedy.READ_LOG,)
 )
@@ -95,12 +108,15 @@ def complete_steps(
     ways: Sequence[Step], overview: Overview, settings: Settings
 ) -> tuple[Step, ...]:
     """Return the steps in their final order. Whoever needs space begins with retired/, unless a
-    recovery may need that folder."""
+    recovery may need that folder. While a link is broken, no replica counts as lost."""
     if crowded := _find_crowded(ways, overview):
         move, delete = (steps.make(settings, one, crowded) for one in _CLEAR_RETIRED)
         ways = [move, *ways, delete]
     if overview.unavailable_partitions or overview.controller_id < 0:
         ways = [one for one in ways if one.action not in _CLEAR_RETIRED]
+    if find(overview, Trouble.LINK_BROKEN):
+        ways = [one for one in ways if one.action not in _GIVE_UP_REPLICAS]
+        ways = ways or list_causes(overview, settings)
     return in_safe_order(ways)
 
 

@@ -40,6 +40,11 @@ _WORDINGS: Final = {
         "with its disk of that set, or with an empty disk if it has none."
     ),
     Remedy.REPAIR_DISK: _Wording("Check and repair the disk and the network of {brokers}."),
+    Remedy.REPAIR_NETWORK: _Wording(
+        "Check the firewall, the routes and the MTU between {brokers} and the other brokers.",
+        with_operator="Check the network policies, the routes and the MTU between the pod of "
+        "{brokers} and the other pods.",
+    ),
     Remedy.ENLARGE_DISK: _Wording(
         "Enlarge the disk of {brokers}.", with_operator="Increase spec.storage.size."
     ),

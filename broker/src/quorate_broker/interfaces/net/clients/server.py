@@ -53,6 +53,7 @@ class Server:
         self.lending: ClientLending | None = None
         """Passes connections to the native data path. None if that path is not in use."""
         self.closing = False
+        self._refusal = ""
         # A dict instead of a set, so that the iteration order is reproducible.
         self._connections: dict[Connection, None] = {}
         self._by_host: Counter[str] = Counter()
@@ -77,6 +78,12 @@ class Server:
         if self._sweeper is not None and not self.closing:
             self._sweeper.cancel()
             self._sweep()  # reschedule the idle check, because the timeout may now be shorter
+
+    def refuse(self, reason: str) -> None:
+        """Close all connections, and admit none until this is called with an empty reason."""
+        before, self._refusal = self._refusal, reason
+        for connection in list(self._connections) if reason and not before else ():
+            connection.abort()
 
     @property
     def port(self) -> int:
@@ -153,6 +160,10 @@ class Server:
         self._connections[connection] = None
         self._by_host[host] += 1
         self._empty.clear()
+        if self._refusal:
+            why = f"the broker serves no clients, because {self._refusal}"
+            self.client_errors.info(host, "connection refused", why)
+            return False
         if self.closing or len(self._connections) > self.limits.max_connections:
             most = f"max.connections is {self.limits.max_connections}"
             self.client_errors.info(host, "connection refused", most)

@@ -8,6 +8,7 @@ yet. The first frame must be HELLO and must arrive within `HANDSHAKE_TIMEOUT_MS`
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 
 import msgspec
@@ -16,6 +17,7 @@ from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import raft_frames, rpc
 from quorate_broker.interfaces.net.peers.handshake import (
     FORKED,
+    PADDING,
     BrokerName,
     Hello,
     LocalPeer,
@@ -131,7 +133,6 @@ class PeerAcceptor:
         if connection.peer is None:
             self._finish_handshake(connection, frame)
             return
-        self._registry.record_traffic(connection.peer)
         match frame.kind:
             case Kind.BEATS if connection.version < 2:
                 raise rpc.FrameError(f"BEATS in version {connection.version} of the protocol")
@@ -153,7 +154,8 @@ class PeerAcceptor:
         certified = connection.protocol.certified
         assert certified is None or isinstance(certified, BrokerName)
         welcome = self._local.welcome(hello, certified)
-        connection.protocol.send(rpc.encode(Kind.WELCOME, 0, msgspec.msgpack.encode(welcome)))
+        answer = msgspec.msgpack.encode(welcome)
+        connection.protocol.send(rpc.encode(Kind.WELCOME, 0, answer, PADDING))
         if welcome.is_forked:
             self.refuse_fork(hello.node_id, hello.boot)
             return
@@ -166,6 +168,7 @@ class PeerAcceptor:
         connection.host, connection.history = connection.protocol.peer_host, hello.history
         self._local.forked.pop(hello.node_id, None)
         connection.protocol.accept_long_frames()
+        connection.protocol.on_bytes = functools.partial(self._registry.record_bytes, connection)
         self._registry.record_traffic(connection.peer)
         connection.protocol.flush()  # the peer must get WELCOME before its old connection closes
         for other in self._registry.replaced_by(connection):

@@ -24,6 +24,7 @@ from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import raft_frames, rpc
 from quorate_broker.interfaces.net.peers.handshake import (
     FORKED,
+    PADDING,
     REPLIES_ON_BULK_SINCE,
     LocalPeer,
     Welcome,
@@ -46,6 +47,7 @@ from quorate_broker.interfaces.net.peers.rpc_requests import RpcClient
 log = logging.getLogger("quorate_broker.net.peers.dialer")
 
 DIAL_TIMEOUT_S = 3.0
+NO_ANSWER = "it does not answer: it is down or frozen, or the network drops all or large packets"
 REDIAL_MIN_S = 0.1
 REDIAL_MAX_S = 1.0
 
@@ -100,7 +102,7 @@ class PeerDialer:
                 connection = await self._dial(remote, purpose, by_name)
             except (OSError, TimeoutError, PeerLost) as error:
                 if by_name:
-                    self._report(remote, purpose, str(error) or type(error).__name__)
+                    self._report(remote, purpose, str(error) or NO_ANSWER)
                 by_name = not by_name
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(delay * (0.5 + self._random.random())):
@@ -138,7 +140,7 @@ class PeerDialer:
             self._registry.dialled[protocol] = connection
             try:
                 hello = msgspec.msgpack.encode(self._local.hello(purpose))
-                protocol.send(rpc.encode(Kind.HELLO, 0, hello))
+                protocol.send(rpc.encode(Kind.HELLO, 0, hello, PADDING))
                 assert connection.welcome is not None
                 self._check(remote, await connection.welcome)
             except BaseException:
@@ -202,6 +204,7 @@ class PeerDialer:
             remote.bulk = connection
             return
         remote.control = connection
+        remote.silent_checks.clear()
         remote.last_error = ""
         self._handler.on_connected(connection.peer)
 

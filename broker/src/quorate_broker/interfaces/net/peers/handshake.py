@@ -27,6 +27,10 @@ VERSION = 4
 frame (`Kind.BEATS`). In version 3, replies to appends may use the bulk connection. In
 version 4, the bulk connection carries heartbeats."""
 REPLIES_ON_BULK_SINCE = 3
+BULK_HEARTBEATS_SINCE = 4
+PADDING = (bytes(10_000),)
+"""The bulk of HELLO and WELCOME. It fills a jumbo frame, so a link that drops large packets never
+connects. Such a link would carry a leader's heartbeats, but none of its records."""
 FORKED = "the disks of the two brokers belong to different histories of this cluster"
 
 

@@ -12,8 +12,9 @@ directory. A Raft message is dropped if it was meant for a different incarnation
 When a control connection is lost, this broker's `Handler` is notified immediately, and the peer
 does not count as alive until there is new traffic. TCP may show a connection as open although the
 peer's machine or address is gone. A broker therefore also reconnects when the peer has restarted,
-or when the peer's gossip stops arriving. It resolves the peer's name again each time. Read next:
-`peer_connections` (state), `dialer`, `acceptor`, `rpc_requests`.
+or when one of the peer's two connections delivers no bytes, not even heartbeats. It resolves the
+peer's name again each time. Read next: `peer_connections` (state), `dialer`, `acceptor`,
+`rpc_requests`, and `relay` for broken links.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ import asyncio
 import contextlib
 import logging
 import random
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 
 import msgspec
 
@@ -34,17 +35,24 @@ from quorate_broker.interfaces.net.lent_sockets import LentSockets
 from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.acceptor import PeerAcceptor
 from quorate_broker.interfaces.net.peers.dialer import PeerDialer
-from quorate_broker.interfaces.net.peers.handshake import REPLIES_ON_BULK_SINCE, LocalPeer
+from quorate_broker.interfaces.net.peers.handshake import (
+    BULK_HEARTBEATS_SINCE,
+    REPLIES_ON_BULK_SINCE,
+    LocalPeer,
+)
 from quorate_broker.interfaces.net.peers.lookup import Lookup
+from quorate_broker.interfaces.net.peers.parcels import Call
 from quorate_broker.interfaces.net.peers.peer_connections import (
     ALIVE_TIMEOUT_MS,
     BULK,
+    CHECK_INTERVAL_MS,
     Address,
     PeerRegistry,
     PeerState,
 )
 from quorate_broker.interfaces.net.peers.peer_tls import PeerTls
 from quorate_broker.interfaces.net.peers.peers import REQUEST_TIMEOUT_MS, Handler, PeerLost
+from quorate_broker.interfaces.net.peers.relay import Relay
 from quorate_broker.interfaces.net.peers.rpc import Buffer, Kind, RaftHead
 from quorate_broker.interfaces.net.peers.rpc_requests import RequestHead, RpcClient, RpcServer
 from quorate_broker.shared.clock import Clock
@@ -52,7 +60,7 @@ from quorate_broker.shared.tcp import descriptors, listening
 
 log = logging.getLogger("quorate_broker.net.peers.mesh")
 
-CHECK_INTERVAL_S = 0.5
+CHECK_INTERVAL_S = CHECK_INTERVAL_MS / 1000
 _HEARTBEAT = [b"".join(rpc.encode(Kind.BEATS, 0, msgspec.msgpack.encode(())))]
 
 
@@ -68,7 +76,8 @@ class Mesh:
         self._local = LocalPeer(me, boot=f"{source.getrandbits(64):x}")
         self._registry = PeerRegistry(clock)
         self._client = RpcClient()
-        self._server = RpcServer(handler)
+        self._relay = Relay(self._local, self._registry, handler, self._ask, clock, source)
+        self._server = RpcServer(self._relay.on_request)
         self._dialer = PeerDialer(self._local, self._registry, self._client, handler, source)
         self._acceptor = PeerAcceptor(self._local, self._registry, self._server, handler, clock)
         self._dialer.on_fork = self._acceptor.refuse_fork
@@ -118,7 +127,9 @@ class Mesh:
                 ready.set()
                 while True:
                     await asyncio.sleep(CHECK_INTERVAL_S)
+                    self._send_bulk_heartbeats()
                     self.close_dead_connections()
+                    self._relay.review(tasks)
                     if self.tls is not None:
                         self.tls.reload_if_changed(*self._registry.tls_in_use())
                         self._dialer.replace_outdated(tasks)
@@ -146,6 +157,7 @@ class Mesh:
             yield
         finally:
             self._tasks = self._server.tasks = None
+            self._relay.stop()
 
     def set_cluster(self, cluster_id: str) -> None:
         self.cluster_id = cluster_id
@@ -190,9 +202,18 @@ class Mesh:
             if connection.peer in retired:
                 protocol.abort()
 
+    def route_around(self, group: str, on_change: Callable[[int], None]) -> None:
+        self._relay.enable(group, on_change)
+
+    @property
+    def detoured(self) -> Sequence[int]:
+        return self._relay.list_detoured()
+
     # -- sending
 
     def send(self, to: Peer, group: str, message: Message) -> None:
+        if self._relay.send(to, group, message):
+            return
         remote = self._registry.get(to.node_id)
         if remote is None:
             return
@@ -208,8 +229,9 @@ class Mesh:
 
     def broadcast(self, body: bytes) -> None:
         frame = rpc.encode(Kind.SOFT, 0, body)
-        for remote in self._registry.remotes.values():
-            if remote.control is not None and remote.control.protocol is not None:
+        self._relay.broadcast(body)
+        for node_id, remote in self._registry.remotes.items():
+            if remote.control and remote.control.protocol and not self._relay.has_route(node_id):
                 remote.control.protocol.send(frame)
 
     async def request(
@@ -219,6 +241,13 @@ class Mesh:
         body: bytes,
         bulk: Sequence[Buffer] = (),
         timeout_ms: int = REQUEST_TIMEOUT_MS,
+    ) -> bytes:
+        if self._relay.has_route(node_id):
+            return await self._relay.request(node_id, Call(method, body), bulk, timeout_ms)
+        return await self._ask(node_id, method, body, bulk, timeout_ms)
+
+    async def _ask(
+        self, node_id: int, method: str, body: bytes, bulk: Sequence[Buffer], timeout_ms: int
     ) -> bytes:
         remote = self._registry.get(node_id)
         connection = (remote.bulk if bulk else remote.control) if remote is not None else None
@@ -258,14 +287,22 @@ class Mesh:
             if control is not None and control.protocol is not None and control.version >= 2:
                 control.protocol.send(_HEARTBEAT)
 
+    def _send_bulk_heartbeats(self) -> None:
+        for remote in self._registry.remotes.values():
+            bulk = remote.bulk
+            if bulk and bulk.protocol and bulk.version >= BULK_HEARTBEATS_SINCE:
+                bulk.protocol.send(_HEARTBEAT)
+
     def find_last_frames_ms(self) -> dict[int, int]:
         return self._registry.find_last_frames_ms()
 
     def alive(self, node_id: int) -> bool:
-        return node_id == self.me.node_id or self._registry.alive(node_id)
+        is_direct = node_id == self.me.node_id or self._registry.alive(node_id)
+        return is_direct or self._relay.find_peer(node_id) is not None
 
     def incarnation(self, node_id: int) -> str | None:
-        return self._registry.incarnation(node_id)
+        detoured = self._relay.find_peer(node_id)
+        return detoured.incarnation if detoured else self._registry.incarnation(node_id)
 
     def close_dead_connections(self) -> None:
         """Close connections without traffic, and accepted connections whose handshake timed out."""
@@ -282,3 +319,11 @@ class Mesh:
                 (now_ms - remote.last_traffic_ms) / 1000,
             )
             self._registry.disconnect(remote.node_id)
+        for node_id, purpose in self._registry.count_silence(now_ms):
+            log.warning(
+                "Broker %d: its %s connection delivers nothing, although the other one does. "
+                "Closing both: check whether the network drops large packets (MTU)",
+                node_id,
+                purpose,
+            )
+            self._registry.disconnect(node_id)

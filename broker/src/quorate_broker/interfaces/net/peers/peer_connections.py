@@ -8,11 +8,12 @@ and the time of each peer's last traffic. Read next: `dialer`, `acceptor`.
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from dataclasses import dataclass, field
 
 from quorate_broker.core.metadata.membership.starts import History
 from quorate_broker.core.raft.messages import Peer
-from quorate_broker.interfaces.net.peers.handshake import Welcome
+from quorate_broker.interfaces.net.peers.handshake import BULK_HEARTBEATS_SINCE, Welcome
 from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
 from quorate_broker.shared.clock import Clock
@@ -21,6 +22,7 @@ CONTROL = "control"
 BULK = "bulk"
 ALIVE_TIMEOUT_MS = 3_000
 IDLE_TIMEOUT_MS = 6_000
+CHECK_INTERVAL_MS = 500
 
 Address = tuple[str, int]
 
@@ -73,6 +75,8 @@ class PeerState:
     control connection is lost, so that the peer counts as down immediately."""
     last_traffic_ms: int = 0
     """The time of the last received frame or the last handshake."""
+    silent_checks: Counter[str] = field(default_factory=Counter)
+    """For each inbound connection, by purpose: the number of checks since it delivered bytes."""
     last_error: str = ""
     dial_tasks: list[asyncio.Task[None]] = field(default_factory=list)
     has_connected: asyncio.Event = field(default_factory=asyncio.Event)
@@ -105,6 +109,32 @@ class PeerRegistry:
         remote = self.remotes.get(peer.node_id) if peer is not None else None
         if remote is not None:
             remote.last_seen_ms = remote.last_traffic_ms = self._clock.monotonic_ms()
+
+    def record_bytes(self, accepted: PeerConnection) -> None:
+        if accepted.peer and (remote := self.remotes.get(accepted.peer.node_id)):
+            remote.last_seen_ms = remote.last_traffic_ms = self._clock.monotonic_ms()
+            remote.silent_checks[accepted.purpose] = 0
+
+    def count_silence(self, now_ms: int) -> list[tuple[int, str]]:
+        """Return the brokers with exactly one inbound connection that has been silent or missing
+        for `IDLE_TIMEOUT_MS`, each with its purpose. Call this every `CHECK_INTERVAL_MS`.
+
+        Both connections carry heartbeats, so one that is merely slow still delivers bytes.
+        """
+        for protocol, connection in self.accepted.items():
+            lent_ms = protocol.find_lent_frame_ms()
+            remote = connection.peer and self.remotes.get(connection.peer.node_id)
+            if remote and lent_ms is not None and now_ms - lent_ms <= 2 * CHECK_INTERVAL_MS:
+                remote.silent_checks[connection.purpose] = 0
+        found = []
+        for node_id, remote in self.remotes.items():
+            if remote.control is None or remote.control.version < BULK_HEARTBEATS_SINCE:
+                continue
+            remote.silent_checks.update((CONTROL, BULK))
+            (purpose, most), (_, least) = remote.silent_checks.most_common(2)
+            if most * CHECK_INTERVAL_MS > IDLE_TIMEOUT_MS > 2 * least * CHECK_INTERVAL_MS:
+                found.append((node_id, purpose))
+        return found
 
     def caller_host(self, node_id: int) -> str:
         """The source address of a broker's inbound connections, or "" if there are none."""

@@ -12,7 +12,7 @@ replaced. Read next: `mesh`.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Protocol
 
 from quorate_broker.core.metadata.membership.starts import History
@@ -107,6 +107,17 @@ class Peers(Protocol):
         """The brokers that were last seen with a disk of another history of this cluster."""
         ...
 
+    def route_around(self, group: str, on_change: Callable[[int], None]) -> None:
+        """From now on, send requests, gossip and this Raft group's messages through a third broker
+        while a link is broken. `on_change` is called with a broker's id when the way to it has
+        changed, which may have lost messages."""
+        ...
+
+    @property
+    def detoured(self) -> Sequence[int]:
+        """The brokers that run, but that this broker reaches only through a third one."""
+        ...
+
     def send(self, to: Peer, group: str, message: Message) -> None:
         """Send one Raft message. If the peer is not connected, the message is dropped, and Raft
         retries later."""
@@ -139,7 +150,8 @@ class Peers(Protocol):
         ...
 
     def alive(self, node_id: int) -> bool:
-        """Whether a broker is connected and has recent traffic. Always true for this broker."""
+        """Whether a broker has recent traffic, directly or through a third broker. Always true for
+        this broker."""
         ...
 
     def incarnation(self, node_id: int) -> str | None:

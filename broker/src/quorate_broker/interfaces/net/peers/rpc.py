@@ -199,6 +199,8 @@ class RpcProtocol(asyncio.BufferedProtocol):
         self._loop = asyncio.get_running_loop()
         self._link: LentSocket | None = None
         """The socket's handle in the native data path, or None while Python serves the socket."""
+        self.on_bytes: Callable[[], None] = lambda: None
+        """Called when bytes arrive, because a frame can take long on a slow link."""
         self.lost_reason = "it closed the connection"
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -245,10 +247,11 @@ class RpcProtocol(asyncio.BufferedProtocol):
         return self._link.id
 
     def find_lent_frame_ms(self) -> int | None:
-        """Return when the native data path last received a frame, or None if it has no loan."""
+        """Return when the native data path last received bytes, or None if it has no loan."""
         return None if self._link is None else self._link.path.find_received_ms(self._link.id)
 
     def _receive_frame(self, frame: bytes) -> None:
+        self.on_bytes()
         try:
             if self._transport is not None and not self._transport.is_closing():
                 self._on_frame(self, parse(memoryview(frame)))
@@ -264,6 +267,7 @@ class RpcProtocol(asyncio.BufferedProtocol):
         return self._reader.buffer()
 
     def buffer_updated(self, nbytes: int) -> None:
+        self.on_bytes()
         try:
             for frame in self._reader.filled(nbytes):
                 self._on_frame(self, frame)

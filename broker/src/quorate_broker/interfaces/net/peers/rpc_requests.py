@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
 
@@ -18,13 +18,16 @@ from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.handshake import decode
 from quorate_broker.interfaces.net.peers.peer_connections import PeerConnection
-from quorate_broker.interfaces.net.peers.peers import Handler, PeerLost
+from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer, Frame, Kind, RpcProtocol
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.net.peers.rpc_requests")
 
 MAX_IN_FLIGHT = 512
+
+Serve = Callable[[Peer, str, bytes, memoryview], Awaitable[bytes]]
+"""See `peers.Handler.on_request`."""
 
 
 class RequestHead(msgspec.Struct, frozen=True):
@@ -89,8 +92,8 @@ class RpcClient:
 class RpcServer:
     """Handles incoming requests in the task group `tasks`, which `Mesh.run` provides."""
 
-    def __init__(self, handler: Handler) -> None:
-        self._handler = handler
+    def __init__(self, serve: Serve) -> None:
+        self._serve_request = serve
         self.tasks: asyncio.TaskGroup | None = None
 
     def handle_request(self, connection: PeerConnection, frame: Frame) -> None:
@@ -117,7 +120,7 @@ class RpcServer:
 
     async def _answer(self, sender: Peer, request: RequestHead, frame: Frame) -> ResponseHead:
         try:
-            body = await self._handler.on_request(sender, request.method, request.body, frame.bulk)
+            body = await self._serve_request(sender, request.method, request.body, frame.bulk)
         except KafkaError as error:
             return _failed(error.code, error.message)
         except (PeerLost, TimeoutError) as error:

@@ -51,6 +51,16 @@ class StorageSettings:
         alias="enable_leader_balancer",
         scope=Scope.CLUSTER,
     )
+    broker_isolation_timeout_ms: int = shared(
+        "broker.isolation.timeout.ms",
+        0,
+        "Time without a sign of a cluster leader after which a broker refuses clients, at least"
+        " 10 s. It limits how long a revoked right lasts on isolated brokers, but also stops all"
+        " clients while the metadata has no quorum. With 0, such brokers keep serving",
+        unit="ms",
+        minimum=0,
+        maximum=(1 << 31) - 1,
+    )
     producer_id_expiration_ms: int = shared(
         "producer.id.expiration.ms",
         24 * 3_600_000,

@@ -204,6 +204,8 @@ class Follower:
                 server.thaw()
             case Remedy.MOVE_RETIRED | Remedy.DELETE_RETIRED:
                 server.clear_retired()
+            case Remedy.REPAIR_NETWORK:
+                pass  # no task breaks a link, so the connections are only reopening
             case Remedy.SET_CLOCK:
                 self._site.set_clock(server)
             case Remedy.ENLARGE_DISK:

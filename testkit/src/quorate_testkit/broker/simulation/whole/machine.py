@@ -276,6 +276,7 @@ class Machine:
                 await server.serve(node.context, listener, limits, tasks, lending)
                 for listener in node.context.settings.listeners
             ]
+            node.broker.joined.resources.view.servers.extend(servers)
             assert self._stop is not None
             await self._stop.wait()
             for opened in servers:

@@ -145,6 +145,7 @@ class NativeSockets:
             return
         while data := connection.transport.receive():
             connection.unread += data
+            connection.received_ms = self._clock.monotonic_ms()
         if connection.grant is None:
             self._serve_link(connection)
         elif not self._serve_client(connection) and self._core.stop_client(socket):
@@ -154,7 +155,7 @@ class NativeSockets:
 
     def _serve_link(self, link: _Connection) -> None:
         while frame := link.peek_frame():
-            link.unread, link.received_ms = link.unread[len(frame) :], self._clock.monotonic_ms()
+            link.unread = link.unread[len(frame) :]
             if self._core.receive(link.id, frame):
                 self._seen["frame taken natively"] += 1
             else:

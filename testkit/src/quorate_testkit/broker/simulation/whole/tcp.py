@@ -49,6 +49,8 @@ class Fabric:
         self.is_faulty = False
         self.blocked: set[tuple[str, str]] = set()
         """The blocked links, as pairs of sender and receiver address."""
+        self.max_packet: dict[tuple[str, str], int] = {}
+        """The links that drop large packets. A larger write holds up its connection for good."""
         self.unpowered: set[str] = set()
         self.names: dict[str, str] = {}
         """Where new connections to a host name or an address really lead."""
@@ -349,7 +351,11 @@ class SimTransport(asyncio.Transport):
             fabric.seen["bytes held back"] += 1
             self._pump_at(now_us + _AGAIN_US)
             return
+        most = fabric.max_packet.get((self.address[0], self.peer[0]))
         while self._pipe and self._pipe[0][0] <= now_us:
+            if most is not None and len(self._pipe[0][1] or b"") > most:
+                self._pump_at(now_us + 10 * _AGAIN_US)
+                return
             _, data = self._pipe.popleft()
             self._piped -= len(data or b"")
             if not self._is_broken:

@@ -1,0 +1,73 @@
+"""Keeps clients away from a broker whose metadata may allow what the cluster has revoked.
+
+A *fenced* broker is listed in `Leaders.fenced`, here and on the other brokers. It then
+
+- closes the connections of Kafka clients, including those that the native extension serves,
+- answers 503 on the ports of the HTTP Proxy and the schema registry,
+- authorizes only super users in the Admin API, and is not ready,
+- hands over its leaderships (`replicas.fitness`), and is left out of Metadata responses.
+
+Read next: `freshness`, which decides when.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable
+
+from quorate_broker.core.metadata.conditions import Condition, Trouble
+from quorate_broker.interfaces.net.clients.server import Server
+from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.freshness import MAX_LAG_MS, Freshness, Report
+
+log = logging.getLogger("quorate_broker.node.metadata.fence")
+
+OUTDATED = f"it has lacked a change of the cluster's metadata for over {MAX_LAG_MS // 1000} s"
+ISOLATED = "it has heard of no cluster leader for longer than broker.isolation.timeout.ms"
+
+
+class Fence:
+    """Call `tick` several times a second. `servers` returns the open Kafka listeners."""
+
+    def __init__(self, parts: BrokerComponents, servers: Callable[[], Iterable[Server]]) -> None:
+        self._parts, self._servers = parts, servers
+        self._freshness = Freshness(parts.clock.monotonic_ms())
+
+    def tick(self, now_ms: int) -> None:
+        self._review(now_ms)
+        if (reason := self._find_reason()) != self._parts.controller.refusal:
+            self._change(reason)
+        for server in self._servers():
+            server.refuse(reason)
+
+    def _review(self, now_ms: int) -> None:
+        controller, leaders = self._parts.controller, self._parts.leaders
+        replica = controller.partition.replica
+        term = replica.log.term_at(replica.state.commit_index) or 0
+        own = Report(term, controller.applied_offset.next_offset)
+        heard = leaders.metadata_reports.values()
+        self._freshness.review(now_ms, own, controller.leader_id >= 0, heard)
+        leaders.metadata_report = self._freshness.report
+
+    def _find_reason(self) -> str:
+        if self._freshness.is_outdated:
+            return OUTDATED
+        timeout_ms = self._parts.settings.broker_isolation_timeout_ms
+        is_isolated = timeout_ms and self._freshness.unheard_ms >= max(timeout_ms, MAX_LAG_MS)
+        return ISOLATED if is_isolated else ""
+
+    def _change(self, reason: str) -> None:
+        parts, me = self._parts, self._parts.peers.me.node_id
+        parts.controller.refusal = reason
+        if reason:
+            log.warning(
+                "This broker refuses clients, because %s. Check its disk, and the network between "
+                "the brokers",
+                reason,
+            )
+            parts.leaders.fenced.add(me)
+            parts.conditions.report(Condition(Trouble.BROKER_FENCED, reason))
+        else:
+            log.info("This broker has the cluster's metadata, and serves clients again")
+            parts.leaders.fenced.discard(me)
+            parts.conditions.clear(Trouble.BROKER_FENCED)

@@ -1,0 +1,1 @@
+"""Whole brokers between which links fail for a long time. Read `run` first."""
