@@ -290,6 +290,33 @@ def test_released_brokers_are_upgraded_one_by_one_and_back_under_load(
     assert values == list(range(load.sent)), "every record once, and in order"
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("version", [*repository.RELEASES, LATER[0], "26e19603"])
+def test_a_refused_rollback_leaves_every_disk_trusted(
+    make_cluster: Callable[..., Cluster], source_of: Callable[[str], pathlib.Path], version: str
+) -> None:
+    """Some releases rewrite node.json before they see the feature level."""
+    released, cluster = source_of(version), make_cluster()
+    try:
+        cluster.start()
+        cluster.wait_ready()
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+        admin.create_topics([NewTopic("solo", 1, replica_assignment=[[3]])])["solo"].result()
+        write(cluster.bootstrap, "solo", [b"kept"])
+        cluster.stop()
+        cluster.sources = dict.fromkeys(cluster.brokers, released)
+        cluster.start()
+        assert [cluster.wait_ended(one) for one in cluster.brokers] == [1, 1, 1]
+        cluster.sources = {}
+        cluster.start()
+        cluster.wait_ready()
+        settle(cluster)
+        assert [one[2] for one in read(cluster.bootstrap, "solo")] == [b"kept"]
+        assert not any("may lack" in node.log_file.read_text() for node in cluster.nodes.values())
+    finally:
+        cluster.stop()
+
+
 @pytest.mark.parametrize("mixed", [case(repository.FIRST_NATIVE_RELEASE)], indirect=True)
 def test_killed_brokers_change_their_version_until_the_append_journal_is_enabled(
     mixed: tuple[Cluster, pathlib.Path],

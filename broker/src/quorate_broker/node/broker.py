@@ -35,6 +35,7 @@ from quorate_broker.runtime.data_path.data_path import DataPath, Storage
 from quorate_broker.runtime.data_path.group_commit import GroupCommit
 from quorate_broker.runtime.environment import NativeEnvironment
 from quorate_broker.runtime.feature import JoinedBroker, Tasks
+from quorate_broker.runtime.membership import conflicts
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.membership.gossip import GossipService
@@ -137,7 +138,7 @@ class Broker:
         self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, disks)
         self._dns = DnsReadiness(parts, environment.resolves, self._view.has_java_clients)
         self._membership_reconciler = MembershipReconciler(parts, replicas.events.replicas_changed)
-        self._peer_addresses = PeerAddresses(peers, [seed.node_id for seed in parts.settings.seeds])
+        self._peer_addresses = PeerAddresses(peers, resources.cluster_memory.known.seeds)
         ranking = Ranking(controller.image, leaders, peers.alive, self._dns.is_resolvable)
         self._hand_over = HandOver(parts, ranking)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
@@ -199,6 +200,7 @@ class Broker:
             | {name: task for one in self.features for name, task in one.tasks().items()}
             | {
                 "ticker": self._tick(),
+                "cluster memory": self._remember_cluster(),
                 "replicas": self.replica_reconciler.run(),
                 "membership": self._membership_reconciler.run(),
                 "leader balancer": self._leader_balancer.run(),
@@ -217,6 +219,10 @@ class Broker:
                 "log maintenance": self._log_maintenance.run(),
             }
         )
+
+    async def _remember_cluster(self) -> None:
+        own = self._resources
+        await own.cluster_memory.run(own.disks, own.environment.disk, own.datadir.path)
 
     async def _tick(self) -> None:
         """Run the broker's periodic work. Partitions have their own timers."""
@@ -250,10 +256,15 @@ class Broker:
                 self._view.refresh_soon()
             if self._resources.settings.pod_info_dir:  # only the operator uses the forecast
                 self._forecast_disk(now_ms)
+            self._report_conflicts()
             self.flanking_nodes.tick(now_ms)
             self._gossip.tick(now_ms)
             await asyncio.sleep(liveness.interval_ms / 1000)
             self._record_delay(now_ms + liveness.interval_ms)
+
+    def _report_conflicts(self) -> None:
+        members = self._resources.cluster_memory.known.members
+        conflicts.report(self._peers.list_conflicts(), members, self._view.conditions)
 
     def _forecast_disk(self, now_ms: int) -> None:
         disk, forecast, me = self.disk_space, self.parts.disk_forecast, self._peers.me.node_id
@@ -295,7 +306,7 @@ class Broker:
             self._credentials = (image.credentials, image.credentials.version)
             for server in self._view.servers:
                 server.close_revoked()
-        self._peer_addresses.update(image)
+        self._update_peers(self.parts.controller)
         self.timeline.metadata_changed(image, is_news=self._view.serving)
         self.config_publisher.publish(image)
         self.context.configure_quotas()
@@ -307,6 +318,11 @@ class Broker:
         self.replica_reconciler.trigger()
         self._membership_reconciler.trigger()
         self._view.refresh_soon()
+
+    def _update_peers(self, controller: Controller) -> None:
+        image, memory = controller.image, self._resources.cluster_memory
+        is_news = memory.update(image, controller.next_offset, controller.caught_up)
+        self._peer_addresses.update(image, is_news)
 
     def _became_controller(self) -> None:
         """Continue the previous cluster leader's work, even if the metadata does not change."""

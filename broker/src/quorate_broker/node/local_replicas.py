@@ -9,6 +9,7 @@ once it exists. Read next: `broker`.
 from __future__ import annotations
 
 import asyncio
+import logging
 import uuid
 from collections.abc import Iterator
 from typing import Protocol
@@ -20,6 +21,7 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.messages import Message, Peer
+from quorate_broker.core.raft.state import Role
 from quorate_broker.core.raft.throttle import ReplicationThrottle
 from quorate_broker.runtime.events.event_log import Kind
 from quorate_broker.runtime.events.partition_events import PartitionEvents
@@ -39,6 +41,9 @@ from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.settings.component_settings import metadata_log, metadata_raft
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.slow_disk import SlowDisk
+from quorate_broker.shared.log_rate_limit import LogRateLimit
+
+log = logging.getLogger("quorate_broker.node.local_replicas")
 
 OPEN_RETRY_S = 0.5
 
@@ -61,6 +66,7 @@ class LocalReplicas:
     def __init__(self, resources: BrokerResources) -> None:
         memory = resources.memory
         self._resources = resources
+        self._contradictions = LogRateLimit(lines=10, window_ms=60_000)
         self._subscribers: list[Subscriber] = []
         dynamic_config, environment = resources.dynamic_config, resources.environment
         clock, peers = resources.clock, resources.peers
@@ -133,7 +139,8 @@ class LocalReplicas:
         """Whether another broker should have a replica of this partition."""
         members = {peer.node_id for peer in partition.state.members.all}
         if partition.group == METADATA_GROUP:
-            members.update(seed.node_id for seed in self._resources.settings.seeds)
+            known = self._resources.cluster_memory.known
+            members.update(known.members or known.seeds)
         # The replica knows no members if its checkpoint file is corrupt, so also check the cluster
         # metadata.
         members.update(self._metadata_holders(partition.group))
@@ -170,6 +177,16 @@ class LocalReplicas:
     def in_sync_changed(self, partition: Partition) -> None:
         for subscriber in self._subscribers:
             subscriber.in_sync_changed(partition)
+
+    def contradicted(self, partition: Partition, sender: Peer, error: Exception) -> bool:
+        """Different metadata means a different history of the whole cluster. In any other group,
+        a leader goes on without that follower, and a follower goes offline."""
+        if self._contradictions.take(self._resources.clock.monotonic_ms(), partition.group):
+            what = "%s: the log of broker %d belongs to another history of this partition: %s"
+            log.error(what, partition.name, sender.node_id, error)
+        if partition.group == METADATA_GROUP:
+            self._resources.peers.refuse_fork(sender.node_id)
+        return partition.group == METADATA_GROUP or partition.state.role is Role.LEADER
 
     def partition_failed(self, partition: Partition, error: Exception) -> None:
         is_recoverable = self.recovery.schedule(partition, error)

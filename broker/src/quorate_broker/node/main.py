@@ -28,9 +28,11 @@ from quorate_broker.core.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.core.log.errors import DataDirError, JournalError
 from quorate_broker.core.log.vote_journal import StateJournal
 from quorate_broker.core.metadata import records
+from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.core.metadata.membership.genesis import Genesis, Phase
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.raft.messages import HardState, Message, Peer
+from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.interfaces.admin import app as admin_app
 from quorate_broker.interfaces.admin.metrics import metrics_port
 from quorate_broker.interfaces.net.tls_ports import make_https
@@ -45,6 +47,7 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.environment import Environment, system_environment
 from quorate_broker.runtime.membership import copies, formation, registration
+from quorate_broker.runtime.membership import memory as cluster_memory
 from quorate_broker.runtime.membership.formation import Formation
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP
 from quorate_broker.runtime.resources import BrokerResources
@@ -213,21 +216,7 @@ class Node:
         self.dynamic_config.restore(await self._disks.call(self._read_config_cache))
         if self.dynamic_config.cluster.version:
             self._disks.resize(self.dynamic_config.current.disk_threads)
-        self._forming = Formation(settings, self._datadir, self._disks, self._random)
-        self._start_check = copies.StartCheck(self._datadir)
-        self._requests = PeerRequests(lambda: self.broker, self.features)
-        self._requests.register(formation.METHOD, self._forming.serve)
-        me = Peer(self._datadir.node.node_id, self._datadir.node.incarnation)
-        self._peers = self._security.peers = self._environment.peers(me, self)
-        self._peers.set_history(self._start_check.history)
-        if self._forming.state.phase in (Phase.FORMED, Phase.COPIED):
-            self._peers.cluster_id = (self._datadir.copied or self._datadir.node).cluster_id
-        elif self._forming.state.phase is Phase.EMPTY and self._datadir.node.cluster_id:
-            log.warning(
-                "Only node.json is left of this data directory: the broker joins cluster %s as a "
-                "new member, and forms no other cluster while that file exists",
-                self._datadir.node.cluster_id,
-            )
+        await self._prepare_peers()
         if settings.restore_store_url:
             self.features.backups.load_restorer(self._collect_resources())
         has_ended = False
@@ -256,6 +245,31 @@ class Node:
                 settings.node_id,
             )
             await self._stop.wait()
+
+    async def _prepare_peers(self) -> None:
+        """Tell the peer connections who this broker is, and what it remembers of its cluster."""
+        settings, datadir, disk = self._settings, self._datadir, self._environment.disk
+        known = await self._disks.call(lambda: cluster_memory.read(disk, datadir, settings))
+        self._forming = Formation(settings, datadir, self._disks, self._random, known)
+        self._requests = PeerRequests(lambda: self.broker, self.features)
+        self._requests.register(formation.METHOD, self._forming.serve)
+        me, rpc = Peer(datadir.node.node_id, datadir.node.incarnation), settings.rpc_advertised
+        self._peers = self._security.peers = self._environment.peers(me, self)
+        self._memory = cluster_memory.ClusterMemory(known, self._peers)
+        self._start_check = copies.StartCheck(datadir, self._peers, (rpc.host, rpc.port))
+        phase, former = self._forming.state.phase, datadir.node.cluster_id or known.cluster_id
+        if phase in (Phase.FORMED, Phase.COPIED):
+            self._peers.cluster_id = (datadir.copied or datadir.node).cluster_id
+        elif phase is Phase.EMPTY and former:
+            log.warning(
+                "Only %s is left of this data directory: the broker joins cluster %s as a "
+                "new member, and forms no other cluster while that file exists",
+                "node.json" if datadir.node.cluster_id else cluster_memory.NAME,
+                former,
+            )
+        if datadir.trust is DirectoryTrust.CLONE:
+            log.error("%s", reason := copies.describe_clone(datadir))
+            self._view.conditions.report(Condition(Trouble.IS_CLONE, reason))
 
     def _leave_datadir(self) -> None:
         """Record in the data directory what the next start needs to know."""
@@ -468,7 +482,7 @@ class Node:
     @contextlib.asynccontextmanager
     async def _peering(self, tasks: asyncio.TaskGroup) -> AsyncIterator[asyncio.Task[None]]:
         listening = asyncio.Event()
-        addresses = {seed.node_id: (seed.host, seed.port) for seed in self._settings.seeds}
+        addresses = self._memory.known.seeds
         running = tasks.create_task(self._peers.run(addresses, listening), name="peers")
         try:
             await listening.wait()
@@ -497,6 +511,7 @@ class Node:
             self._datadir,
             self._disks,
             self._peers,
+            self._memory,
             self._view,
             self._authorization,
             self._fail,
@@ -562,6 +577,10 @@ class Node:
         if not (is_usable := self._start_check.accepts(start)):
             self._stopping.set()
         return is_usable
+
+    def on_clone(self, reporter: Peer) -> None:
+        if not self._start_check.accepts_rival():
+            self._stopping.set()
 
     def on_retired(self, reporter: Peer) -> None:
         if not self._retired:

@@ -13,6 +13,7 @@ from quorate_broker.core.security.principal import Authorizer
 from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.environment import Environment
+from quorate_broker.runtime.membership.memory import ClusterMemory
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.shared import config
@@ -34,6 +35,7 @@ class BrokerResources:
     datadir: DataDir
     disks: Disks
     peers: Peers
+    cluster_memory: ClusterMemory
     view: NodeView
     authorizer: Authorizer
     fail: Callable[[str, Exception], None]

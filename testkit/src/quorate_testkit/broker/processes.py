@@ -110,7 +110,8 @@ class Cluster(AdminApi):
         node = self.nodes[node_id]
         switches, source = self.switches.get(node_id, {}), self.sources.get(node_id)
         options = ["--config", str(node.config_file)]
-        for setting in (*self.settings, *self.own_settings.get(node_id, ())):
+        at_once = [plan.FORMS_AT_ONCE] * (source is None)
+        for setting in (*at_once, *self.settings, *self.own_settings.get(node_id, ())):
             options += ["--set", setting]
         variables = self.environments.get(node_id, {}) | switches
         is_restart = node.log_file.exists()

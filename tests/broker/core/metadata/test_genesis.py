@@ -114,6 +114,36 @@ def _formed(*node_ids: int) -> list[SeedState]:
     return [holding(node_id, FOUND, Phase.FORMED) for node_id in node_ids]
 
 
+def test_no_cluster_is_formed_while_a_seed_is_called_or_has_just_begun_to_listen() -> None:
+    seeds = [empty(1), empty(2), empty(3)]
+    assert isinstance(genesis.next_step(seeds[0], seeds[1:], ""), genesis.Propose)
+    for index in range(3):
+        for change, reason in ({"called_by": "c"}, "calling"), ({"is_listening": True}, "listen"):
+            changed = [*seeds]
+            changed[index] = msgspec.structs.replace(seeds[index], **change)
+            step = genesis.next_step(changed[0], changed[1:], "")
+            assert isinstance(step, genesis.Wait)
+            assert reason in step.reason
+
+
+def test_the_only_seed_joins_the_cluster_that_calls_it() -> None:
+    me = SeedState(1, "new disk", Phase.EMPTY, None, (1,), called_by=FOUND.cluster_id)
+    assert genesis.next_step(me, _formed(2), "") == genesis.RequestJoin(FOUND, (2,))
+
+
+def test_an_empty_disk_between_two_clusters_joins_only_the_configured_one() -> None:
+    me = SeedState(1, "new disk", Phase.EMPTY, None, (1, 2, 3))
+    others = [holding(2, genesis.Genesis("another", ()), Phase.FORMED), *_formed(3)]
+    assert isinstance(genesis.next_step(me, others, ""), genesis.Wait)
+    assert genesis.next_step(me, others, FOUND.cluster_id) == genesis.RequestJoin(FOUND, (3,))
+
+
+def test_a_copy_of_the_only_seed_asks_the_members_that_it_remembers() -> None:
+    me = SeedState(1, "disk-1", Phase.COPIED, FOUND, (1,))
+    assert isinstance(genesis.next_step(me, [], "", (1, 2, 3)), genesis.Wait)
+    assert genesis.next_step(me, _formed(2), "", (1, 2, 3)) == genesis.Resume()
+
+
 def test_a_copy_waits_while_its_original_runs() -> None:
     me = holding(1, FOUND, Phase.COPIED)
     (other,) = _formed(2)

@@ -11,12 +11,14 @@ from typing import cast
 import msgspec
 import pytest
 
+from quorate_broker.cli.dev.plan import FORMS_AT_ONCE
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import OsDisk
 from quorate_broker.core.metadata.membership.genesis import Genesis, Phase
 from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
 from quorate_broker.runtime.membership import formation
 from quorate_broker.runtime.membership.formation import Formation
+from quorate_broker.runtime.membership.memory import KnownCluster
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import config
 
@@ -38,11 +40,12 @@ class Lines:
     def start(self, node_id: int, incarnation: str = "") -> Formation:
         path = str(self.folder / str(node_id))
         datadir = DataDir.open(OsDisk(), path, node_id, incarnation or f"disk-{node_id}")
-        settings = config.load(
-            None, {}, [f"node.id={node_id}", f"data.dir={path}", SEEDS, LISTENER]
-        )
+        own = [f"node.id={node_id}", f"data.dir={path}"]
+        settings = config.load(None, {}, [*own, SEEDS, LISTENER, FORMS_AT_ONCE])
 
-        made = Formation(settings, datadir, cast(Disks, self), random.Random(node_id))
+        made = Formation(
+            settings, datadir, cast(Disks, self), random.Random(node_id), KnownCluster()
+        )
         self.nodes[node_id], self.dirs[node_id] = made, datadir
         return made
 
@@ -53,6 +56,9 @@ class Lines:
         return node_id in self.nodes
 
     def find_last_frames_ms(self) -> dict[int, int]:
+        return {}
+
+    def list_callers(self) -> dict[int, str]:
         return {}
 
     def stop(self, node_id: int) -> None:

@@ -257,9 +257,12 @@ def test_a_replica_stays_while_no_leader_can_be_reached() -> None:
 # ------------------------------------------------------------------------------------- neighbours
 
 
+SEEDS = {one: ("seed", one) for one in (1, 2, 3)}
+
+
 def test_peer_connections_get_changed_addresses_and_seeds_keep_their_own() -> None:
     node = Node()
-    peer_addresses = PeerAddresses(cast(Any, node), [1, 2, 3])
+    peer_addresses = PeerAddresses(cast(Any, node), SEEDS)
     node.do(commands.RegisterBroker(2, "disk-2", "elsewhere", 2, (), None, "1", 2))
     peer_addresses.update(node.image)
     assert node.peer_updates == []
@@ -274,9 +277,26 @@ def test_peer_connections_get_changed_addresses_and_seeds_keep_their_own() -> No
     assert node.peer_updates == [(Peer(4, "disk-4"),), (4,)]
 
 
+@pytest.mark.parametrize("is_news", [True, False])
+def test_a_seed_is_followed_to_a_new_address_and_forgotten_when_it_leaves(is_news: bool) -> None:
+    node = Node()
+    peer_addresses = PeerAddresses(cast(Any, node), SEEDS)
+    for host in ("before", "after"):
+        node.do(commands.RegisterBroker(2, "disk-2", host, 2, (), None, "1", 2))
+        peer_addresses.update(node.image, is_news)
+    assert node.peer_updates == [(2, "after", 2)] * is_news
+    node.peer_updates.clear()
+    node.do(commands.DrainBroker(2, True))
+    node.do(commands.RemoveBroker(2, "disk-2"))
+    peer_addresses.update(node.image)
+    node.do(commands.DrainBroker(2, False))
+    peer_addresses.update(node.image)
+    assert node.peer_updates == [(Peer(2, "disk-2"),), (2,), (2, "seed", 2)]
+
+
 def test_a_broker_that_is_missing_in_metadata_reports_its_address_by_gossip() -> None:
     node = Node()
-    peer_addresses = PeerAddresses(cast(Any, node), [1, 2, 3])
+    peer_addresses = PeerAddresses(cast(Any, node), SEEDS)
     for _ in range(2):
         peer_addresses.add_from_gossip(4, ("four", 4), node.image)
         peer_addresses.add_from_gossip(2, ("elsewhere", 2), node.image)

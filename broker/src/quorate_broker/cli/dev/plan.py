@@ -47,6 +47,8 @@ FIXED = {
     "bootstrap.servers": "--port",
     "admin.urls": "--admin-port",
 }
+FORMS_AT_ONCE = "cluster.formation.delay.ms=0"
+"""All brokers of the cluster are seeds, so no other member can call them."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)

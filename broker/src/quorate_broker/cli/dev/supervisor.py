@@ -219,7 +219,7 @@ async def _end(process: asyncio.subprocess.Process) -> None:
 
 def _command(node: plan.Node, overrides: Sequence[str]) -> list[str]:
     command = [sys.executable, "-m", "quorate_broker", "run", "--config", str(node.config_file)]
-    for override in overrides:
+    for override in (plan.FORMS_AT_ONCE, *overrides):
         command += ["--set", override]
     return command
 

@@ -23,6 +23,10 @@ class Trouble(enum.StrEnum):
     """The kinds of conditions. Each value is also the kind of a finding in the Admin API."""
 
     REPLICA_OFFLINE = "replica_offline"
+    OTHER_CLUSTER = "other_cluster"
+    CALLED_BY_OTHER_CLUSTER = "called_by_other_cluster"
+    BROKER_CLONED = "broker_cloned"
+    IS_CLONE = "is_clone"
     REPLICA_DAMAGED = "replica_damaged"
     RETIRED_FILES = "retired_files"
     RETIRED_LOGS = "retired_logs"

@@ -22,6 +22,8 @@ class Remedy(enum.StrEnum):
     START_EMPTY = "start_empty"
     REATTACH_DISK = "reattach_disk"
     MATCH_DISKS = "match_disks"
+    LEAVE_OTHER_CLUSTER = "leave_other_cluster"
+    STOP_CLONE = "stop_clone"
     REPAIR_DISK = "repair_disk"
     REPAIR_NETWORK = "repair_network"
     ENLARGE_DISK = "enlarge_disk"

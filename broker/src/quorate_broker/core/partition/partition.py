@@ -46,6 +46,7 @@ from quorate_broker.core.partition.waiters import (
     as_write_error,
     make_answering_waiter,
 )
+from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.messages import HardState, Message, Peer
 from quorate_broker.core.raft.state import FOREVER_MS, Role
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
@@ -291,7 +292,14 @@ class Partition(PartitionReads):
 
     def _deliver(self, sender: Peer, message: Message) -> None:
         if not self._closed:
-            self.feed(self.replica.receive, sender, message, self._ports.clock.monotonic_ms())
+            self.feed(self._step, sender, message)
+
+    def _step(self, sender: Peer, message: Message) -> None:
+        try:
+            self.replica.receive(sender, message, self._ports.clock.monotonic_ms())
+        except ContradictionError as error:
+            if not self._ports.contradicted(self, sender, error):
+                raise
 
     def feed(self, method: Callable[[*Ts], object], *arguments: *Ts) -> None:
         """Calls a method of the replica, and schedules the resulting I/O. An exception takes the

@@ -92,6 +92,11 @@ class Ports(Protocol[PartitionT]):
 
     def partition_failed(self, partition: PartitionT, error: Exception) -> None: ...
 
+    def contradicted(self, partition: PartitionT, sender: Peer, error: Exception) -> bool:
+        """Reports a message from another history of the group (`raft.contradiction`). Returns
+        whether the replica may go on. Otherwise it goes offline, and keeps its files."""
+        ...
+
     def wants_loan(self, partition: PartitionT) -> None:
         """Reports that the partition had recent appends, and that the native extension may now take
         over appending to its log."""

@@ -16,7 +16,8 @@ from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.read_ahead import ReadAhead
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.messages import Buffer, PurgeMark
-from quorate_broker.core.raft.ports import Slice, Suspicion
+from quorate_broker.core.raft.ports import Slice
+from quorate_broker.core.trust import Suspicion
 from quorate_broker.core.wire import ranges
 from quorate_broker.core.wire.batch import BatchHeader, InternalKind
 

@@ -23,6 +23,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate_broker.core.raft import purges
+from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.messages import (
     Append,
     AppendReply,
@@ -228,8 +229,10 @@ def _append_batches(state: State, message: Append, entries: tuple[Buffer, ...], 
             break
         known = max(last, _common_end(state, end, header.leader_epoch))
         if log.last_index > known:
-            assert known >= state.commit_index, "committed entries must not be truncated"
-            assert known >= state.matched, "the leader's entries conflict with its earlier entries"
+            if known < state.commit_index:
+                raise ContradictionError("committed entries must not be truncated")
+            if known < state.matched:
+                raise ContradictionError("the leader's entries conflict with its earlier entries")
             log.truncate_after(known)
         if not _is_acceptable(state, message.term, header, known - last, buf):
             break

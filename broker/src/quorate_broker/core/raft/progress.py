@@ -24,6 +24,7 @@ from collections import deque
 from dataclasses import dataclass
 from enum import Enum
 
+from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.settings import RaftSettings
 
 NEVER_MS = -(2**62)
@@ -179,7 +180,8 @@ class Progress:
 
     def record_reply(self, received: int, match: int, last_index: int, now_ms: int) -> None:
         """Apply a reply of this term, which reports the end of the follower's log."""
-        assert match <= received <= last_index, "a follower cannot have more than its leader"
+        if not match <= received <= last_index:
+            raise ContradictionError("a follower cannot have more than its leader")
         self.last_reply_ms = now_ms
         if received != self.received:  # `received` decreases if the follower has restarted
             self.received = received

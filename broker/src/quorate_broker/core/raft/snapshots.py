@@ -15,6 +15,7 @@ from __future__ import annotations
 from crc32c import crc32c
 
 from quorate_broker.core.raft import following
+from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.messages import Peer, Snapshot, SnapshotReply
 from quorate_broker.core.raft.progress import Mode, PackedSnapshot, Progress
 from quorate_broker.core.raft.state import Incoming, State
@@ -117,7 +118,8 @@ def _has_entries_up_to(state: State, message: Snapshot) -> bool:
 
 
 def _install(state: State, message: Snapshot, content: bytes) -> int:
-    assert state.matched <= message.index, "a snapshot must not discard matching entries"
+    if state.matched > message.index:
+        raise ContradictionError("a snapshot must not discard matching entries")
     try:
         state.log.unpack(message.index, message.last_term, content)
     except ValueError:  # the log has refused the snapshot, and the leader will send it again

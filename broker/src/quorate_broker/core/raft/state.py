@@ -22,6 +22,7 @@ from enum import Enum
 from quorate_broker.core import trust
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.contacts import BrokerContacts
+from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.health import BrokerHealth
 from quorate_broker.core.raft.leader_state import LeaderState
 from quorate_broker.core.raft.membership import Membership, VoterSets
@@ -278,9 +279,8 @@ class State:
         assert term >= self.term
         if term > self.term:
             self.enter(HardState(term))
-        else:
-            assert self.role is not Role.LEADER or leader is None, f"two leaders in term {term}"
-            assert self.leader is None or leader is None or self.leader == leader
+        elif leader is not None and (self.role is Role.LEADER or self.leader not in (None, leader)):
+            raise ContradictionError(f"two leaders in term {term}")
         if self.role is Role.LEADER:
             self.restart_timer()
         self.become(Role.FOLLOWER)

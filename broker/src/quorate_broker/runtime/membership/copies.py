@@ -8,6 +8,9 @@ Any other copy is *doubtful*, and so is an original whose copy has been in use. 
 until they have caught up with their leaders (`raft.trust`). A log without other replicas cannot
 catch up, and waits for an administrator (`replicas.quorum_recovery`).
 
+A directory that starts while its broker is already running is a *clone*. It is never used unless an
+administrator asks for that, or it would take the broker's place at the next restart.
+
 An unverified copy opens only its metadata log, which is suspect. Read next: `core.trust`, which has
 the table of all states.
 """
@@ -20,11 +23,13 @@ import functools
 import logging
 from collections.abc import AsyncIterator, Callable
 
-from quorate_broker.core.log.datadir import DataDir
+from quorate_broker.core.log.datadir import CLONE, DataDir
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.membership.starts import History
 from quorate_broker.core.metadata.records import Member, Start
 from quorate_broker.core.trust import DirectoryTrust
+from quorate_broker.interfaces.net.peers.handshake import Introduction
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.shared.clock import new_uuid
 from quorate_broker.shared.errors import KafkaError
@@ -60,21 +65,46 @@ def resume(datadir: DataDir, is_takeover: bool) -> None:
     )
 
 
+def describe_clone(datadir: DataDir) -> str:
+    return (
+        f"{datadir.path} is a clone: it was started while broker {datadir.node.node_id} was "
+        "running with another copy. To add a broker, empty the directory and choose another "
+        f"node.id. If the other copy is lost, delete {datadir.path}/{CLONE} and restart"
+    )
+
+
 class StartCheck:
     """Compares the starts of the data directory with the start that the cluster knows."""
 
-    def __init__(self, datadir: DataDir) -> None:
+    def __init__(self, datadir: DataDir, peers: Peers, address: tuple[str, int]) -> None:
         self._datadir = datadir
+        self._peers = peers
+        self._address = address
+        self._is_established = False
         self._is_counted = not datadir.node.has_full_history
         self._missing_start = 0
         self.demote: Callable[[], None] | None = None
         """Set once the directory must not be used as it is. The broker then stops, calls this
         function to store the directory's new state, and starts again."""
+        self._introduce()
 
     @property
     def history(self) -> History:
         node = self._datadir.node
         return History(node.starts, node.start_ids, node.recorded_start)
+
+    def _introduce(self) -> None:
+        copied, is_clone = self._datadir.copied, self._datadir.trust is DirectoryTrust.CLONE
+        original = "" if copied is None else copied.incarnation
+        introduction = Introduction(self._address, original, self._is_established, is_clone)
+        self._peers.introduce(self.history, introduction)
+
+    def accepts_rival(self) -> bool:
+        """Whether this process may go on, although another process of this broker is running."""
+        is_new = self._datadir.trust is not DirectoryTrust.CLONE and not self._is_established
+        if is_new and self._peers.cluster_id:
+            self.demote = self._datadir.mark_clone
+        return self.demote is None
 
     def accepts(self, start: Start) -> bool:
         """Whether the directory may be used, although the cluster knows this start."""
@@ -86,6 +116,11 @@ class StartCheck:
     async def record(self, parts: BrokerComponents) -> bool:
         """Record this start, if the feature level allows that. Returns False if the directory is
         doubtful."""
+        self._is_established = await self._record(parts) and self.demote is None
+        self._introduce()
+        return self._is_established
+
+    async def _record(self, parts: BrokerComponents) -> bool:
         controller = parts.controller
         me = Member(parts.peers.me.node_id, parts.peers.me.incarnation)
         while True:
@@ -130,13 +165,13 @@ class StartCheck:
     async def _add_start(self, parts: BrokerComponents) -> None:
         random_id = str(new_uuid(parts.random))
         await parts.disks.call(lambda: self._datadir.add_start(random_id))
-        parts.peers.set_history(self.history)
+        self._introduce()
 
     async def _confirm_start(self, parts: BrokerComponents) -> None:
         start = self.history.last
         if start != self.history.recorded:
             await parts.disks.call(lambda: self._datadir.confirm_start(start))
-            parts.peers.set_history(self.history)
+            self._introduce()
 
     async def _send(self, parts: BrokerComponents, command: commands.RecordStart) -> None:
         try:

@@ -1,6 +1,6 @@
 """Makes a broker with an empty disk a member of a cluster, by the rules of `genesis`.
 
-The broker runs a loop. It requests the state of the other seed brokers, lets
+The broker runs a loop. It requests the state of the other brokers that it knows, lets
 `core.metadata.membership.genesis` choose the next step, and syncs the result of that step to disk.
 The rest of the broker starts only after this loop has ended. Read next: `joining`, for a cluster
 that already exists.
@@ -20,8 +20,10 @@ from quorate_broker.core.log.datadir import DataDir, NodeFile
 from quorate_broker.core.metadata.membership import genesis as rules
 from quorate_broker.core.metadata.membership.genesis import Genesis, Phase, SeedState
 from quorate_broker.core.metadata.records import Member
+from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
 from quorate_broker.runtime.membership import copies, joining
+from quorate_broker.runtime.membership.memory import KnownCluster
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import config
 from quorate_broker.shared.clock import new_uuid
@@ -50,7 +52,10 @@ class Formation:
         datadir: DataDir,
         disks: Disks,
         source: random.Random,
+        known: KnownCluster,
     ) -> None:
+        self._known = known
+        self._is_listening = settings.cluster_formation_delay_ms > 0
         self._settings = settings
         self._datadir = datadir
         self._disks = disks
@@ -63,6 +68,7 @@ class Formation:
         node = self._datadir.node
         phase = Phase(node.phase) if self._datadir.copied is None else Phase.COPIED
         connected = () if self._peers is None else _list_connected(self._peers)
+        callers = {} if self._peers is None else self._peers.list_callers()
         return SeedState(
             node.node_id,
             node.incarnation,
@@ -71,6 +77,8 @@ class Formation:
             self._seeds,
             node.resumed,
             connected,
+            min(callers.values(), default=""),
+            self._is_listening,
         )
 
     @property
@@ -92,11 +100,11 @@ class Formation:
         """Run until this node is a member. Returns the genesis, which holds the cluster id and the
         first voters."""
         waits, self._peers = 0, peers
-        expected = self._settings.cluster_id or self._datadir.node.cluster_id
+        loop = asyncio.get_running_loop()
+        listens_until = loop.time() + self._settings.cluster_formation_delay_ms / 1000
         while self.state.phase is not Phase.FORMED:
-            own = (self._datadir.copied or self._datadir.node).incarnation
-            state = msgspec.structs.replace(self.state, incarnation=own)
-            step = rules.next_step(state, await self._request_answers(peers), expected)
+            self._is_listening = loop.time() < listens_until
+            step = self._choose(await self._request_answers(peers))
             reason: str | None = None
             match step:
                 case rules.Wait():
@@ -116,6 +124,15 @@ class Formation:
         assert found is not None
         return found
 
+    def _choose(self, answers: list[SeedState]) -> rules.Step:
+        datadir = self._datadir
+        if datadir.trust is DirectoryTrust.CLONE:
+            return rules.Wait(copies.describe_clone(datadir))
+        expected = self._settings.cluster_id or datadir.node.cluster_id or self._known.cluster_id
+        own = (datadir.copied or datadir.node).incarnation
+        state = msgspec.structs.replace(self.state, incarnation=own)
+        return rules.next_step(state, answers, expected, self._known.members)
+
     async def _join(self, step: rules.RequestJoin, peers: Peers) -> str | None:
         """Ask to join the cluster. Returns None on success, or the reason for the failure."""
         answer = await joining.request_admission(self._settings, self.state, step, peers)
@@ -127,7 +144,8 @@ class Formation:
         return None
 
     async def _request_answers(self, peers: Peers) -> list[SeedState]:
-        others = [seed for seed in self._seeds if seed != self._settings.node_id]
+        known = {*self._seeds, *self._known.members, *peers.list_callers()}
+        others = sorted(known - {self._settings.node_id})
         answers = await asyncio.gather(*(request_answer(peers, node_id) for node_id in others))
         return [answer for answer in answers if answer is not None]
 

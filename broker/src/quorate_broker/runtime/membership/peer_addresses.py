@@ -1,10 +1,11 @@
 """Passes the addresses of the other brokers from the metadata to the peer connections.
 
-The addresses of seed brokers always come from this broker's configuration. If they came from the
-metadata, outdated addresses could never be corrected: changing the metadata requires a majority of
-the brokers to be connected.
+A seed is first contacted at the address in this broker's configuration. The metadata replaces that
+address only when the seed registers a new one. An older address in the metadata may be outdated, or
+belong to the cluster of which this one is a copy. A seed that has been decommissioned is no longer
+contacted.
 
-Brokers also announce their own addresses in their periodic status messages (gossip). An announced
+Brokers up to version 0.5.0 announce their addresses only in gossip, not in the handshake. Such an
 address is used if its broker is not in the local metadata yet. This matters when the cluster
 leader has joined recently. This broker can catch up only if it replies to the leader. Replies use a
 connection that this broker opens, so it needs the leader's address first. Read next:
@@ -13,10 +14,9 @@ connection that this broker opens, so it needs the leader's address first. Read 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.records import Member, Start
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers.peers import Peers
 
@@ -24,29 +24,38 @@ from quorate_broker.interfaces.net.peers.peers import Peers
 class PeerAddresses:
     """Notifies the peer connections when a broker's address changes."""
 
-    def __init__(self, peers: Peers, seeds: Collection[int]) -> None:
+    def __init__(self, peers: Peers, seeds: Mapping[int, tuple[str, int]]) -> None:
         self._peers = peers
-        self._seeds = frozenset(seeds)
+        self._seeds = seeds
         self._sent: dict[int, tuple[str, int]] = {}
         self._from_gossip: set[int] = set()
         """The brokers whose address came from gossip, because they are not in the metadata."""
         self._retired = 0
-        self._starts: Mapping[Member, tuple[Start, ...]] = {}
+        self._departed: frozenset[int] = frozenset()
+        self._registered: dict[int, tuple[str, int]] = {}
+        """The addresses in the metadata that was applied last."""
 
-    def update(self, image: Image) -> None:
-        """Update the broker addresses from `image`, and reject connections from removed members."""
+    def update(self, image: Image, is_news: bool = True) -> None:
+        """Update the broker addresses from `image`, and reject connections from removed members.
+        `is_news` is false while the broker replays metadata that it has seen before."""
         if len(image.retired) != self._retired:
             self._retired = len(image.retired)
             self._peers.retire(
                 frozenset(Peer(node_id, disk) for disk, node_id in image.retired.items())
             )
-        if image.starts != self._starts:
-            self._starts = starts = image.starts
-            self._peers.set_starts({Peer(i.node_id, i.incarnation): starts[i] for i in starts})
         for node_id, address in image.addresses.items():
-            if node_id not in self._seeds and self._sent.get(node_id) != address:
+            if node_id in self._seeds:
+                if is_news and self._registered.get(node_id, address) != address:
+                    self._peers.set_address(node_id, *address)
+            elif self._sent.get(node_id) != address:
                 self._peers.set_address(node_id, *address)
                 self._sent[node_id] = address
+        self._registered = dict(image.addresses)
+        for node_id in image.departed - self._departed - self._sent.keys():
+            self._peers.remove(node_id)
+        for node_id in self._seeds.keys() & (self._departed - image.departed):
+            self._peers.set_address(node_id, *self._seeds[node_id])
+        self._departed = image.departed
         self._from_gossip -= image.addresses.keys()
         for node_id in self._sent.keys() - image.addresses.keys() - self._from_gossip:
             self._peers.remove(node_id)

@@ -144,6 +144,11 @@ class Controller:
         self._snapshots.snapshot_if_due(self._follower.next_offset)
 
     @property
+    def next_offset(self) -> int:
+        """The offset in the metadata log before which `image` has all records."""
+        return self._follower.next_offset
+
+    @property
     def caught_up(self) -> bool:
         """Whether this broker has applied everything that was committed when it started, or when
         the current leader was elected.

@@ -106,6 +106,7 @@ class ReplicaListener(Protocol):
     def in_sync_changed(self, partition: Partition) -> None: ...
 
     def partition_failed(self, partition: Partition, error: Exception) -> None: ...
+    def contradicted(self, partition: Partition, sender: Peer, error: Exception) -> bool: ...
 
 
 class Lending(Protocol):
@@ -545,6 +546,9 @@ class ReplicaManager:
     def _report_driven(self, partition: Partition) -> None:
         if self.lending is not None:
             self.lending.partition_driven(partition)
+
+    def contradicted(self, partition: Partition, sender: Peer, error: Exception) -> bool:
+        return self._listener.contradicted(partition, sender, error)
 
     def partition_failed(self, partition: Partition, error: Exception) -> None:
         self.event_log.report(Kind.OFFLINE, partition.group, f"replica offline: {error}")

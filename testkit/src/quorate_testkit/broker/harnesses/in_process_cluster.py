@@ -13,10 +13,12 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
 from quorate_broker.core.metadata import commands
+from quorate_broker.core.metadata.membership.starts import Timeline
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft import encoding
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.features.registry.schemas.engine import InProcessEngine
+from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.peers import Handler, PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer
 from quorate_broker.node.main import Node
@@ -88,7 +90,7 @@ class End:
         self.tls = None
         self.handler = handler
         self.retired: frozenset[Peer] = frozenset()
-        self.starts: Mapping[Peer, Sequence[tuple[int, str]]] = {}
+        self.timeline = Timeline()
         self.forked: frozenset[int] = frozenset()
         self._network = network
         self._loop = asyncio.get_running_loop()
@@ -110,15 +112,27 @@ class End:
     def remove(self, node_id: int) -> None:
         pass
 
-    def set_history(self, history: object) -> None:
-        pass  # the simulator, which uses the real handshake, tests forked histories
+    def list_addresses(self) -> dict[int, tuple[str, int]]:
+        return {}
 
-    def set_starts(self, starts: Mapping[Peer, Sequence[tuple[int, str]]]) -> None:
-        self.starts = starts
+    def list_callers(self) -> dict[int, str]:
+        return {}
+
+    def list_conflicts(self) -> list[Conflict]:
+        return []
+
+    def introduce(self, history: object, introduction: object) -> None:
+        pass  # the simulator, which uses the real handshake, tests forks and clones
+
+    def refuse_fork(self, node_id: int) -> None:
+        raise AssertionError(f"the metadata of node {node_id} contradicts that of {self.me}")
+
+    def set_timeline(self, timeline: Timeline) -> None:
+        self.timeline = timeline
 
     def accepts_start(self, other: End) -> bool:
         """Tells this node its last start that `other` knows, as the handshake does."""
-        known = other.starts.get(self.me)
+        known = other.timeline.of(self.me.incarnation)
         return not known or self.handler.on_last_start(known[-1])
 
     def retire(self, retired: frozenset[Peer]) -> None:
@@ -207,7 +221,8 @@ class InProcessCluster:
         self.stop = asyncio.Event()
         seeds = "seeds=" + ",".join(f"{i}@node-{i}:33145" for i in self.disks)
         at_once = "group.initial.rebalance.delay.ms=0"
-        chosen = [seeds, "log.preallocate.bytes=0", at_once, *overrides]
+        chosen = [seeds, "log.preallocate.bytes=0", at_once]
+        chosen += ["cluster.formation.delay.ms=0", *overrides]
         self.nodes = {i: self._node(i, chosen) for i in self.disks}
 
     def _clock_of(self, node_id: int) -> Clock:

@@ -101,6 +101,9 @@ class PartitionHarness:
     def deadline_moved(self, partition: Partition) -> None:
         pass
 
+    def contradicted(self, partition: Partition, sender: Peer, error: Exception) -> bool:
+        return False
+
     def partition_failed(self, partition: Partition, error: Exception) -> None:
         self.failures.append(error)
 

@@ -14,9 +14,11 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Topic
+from quorate_broker.core.metadata.membership.starts import Timeline
 from quorate_broker.core.partition.partition import AppendResult, Partition
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.core.wire import batch
+from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.peers import Handler, PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer
 from quorate_broker.node.main import Node
@@ -76,10 +78,22 @@ class NoPeers:
     def remove(self, node_id: int) -> None:
         pass
 
-    def set_history(self, history: object) -> None:
+    def list_addresses(self) -> dict[int, tuple[str, int]]:
+        return {}
+
+    def list_callers(self) -> dict[int, str]:
+        return {}
+
+    def list_conflicts(self) -> list[Conflict]:
+        return []
+
+    def introduce(self, history: object, introduction: object) -> None:
         pass
 
-    def set_starts(self, starts: Mapping[Peer, Sequence[tuple[int, str]]]) -> None:
+    def refuse_fork(self, node_id: int) -> None:
+        raise AssertionError(f"the metadata of node {node_id} contradicts that of {self.me}")
+
+    def set_timeline(self, timeline: Timeline) -> None:
         pass
 
     def retire(self, retired: frozenset[Peer]) -> None:
@@ -126,7 +140,8 @@ class SingleNode:
 
     def __init__(self, disk: SimDisk, *overrides: str) -> None:
         listener = 'listeners=[{name="plain", host="127.0.0.1", port=1, authentication="none"}]'
-        chosen = ["node.id=1", f"data.dir={DATA}", "seeds=1@nobody:1", listener, *overrides]
+        chosen = ["node.id=1", f"data.dir={DATA}", "seeds=1@nobody:1", listener]
+        chosen += ["cluster.formation.delay.ms=0", *overrides]
         self.disk = disk
         self.settings = config.load(None, {}, chosen)
         self.stop = asyncio.Event()

@@ -57,6 +57,8 @@ def translate(
         "rpc.host": address.host,
         "rpc.port": str(address.port),
     }
+    if len(voters) == 1:  # no other broker can reach the port
+        settings["cluster.formation.delay.ms"] = "0"
     if len(voters) > 1 and "QUORATE_RPC_SSL_MODE" not in container.environ:
         return settings | _secure(given, container, between), notes
     # The controller's port is closed to other machines, or the user has configured it directly.

@@ -1,17 +1,19 @@
 """Forms exactly one cluster from brokers with empty disks.
 
 The genesis is the record that forms a cluster. It has the cluster id and the initial voters. The
-seeds are the brokers listed in the `seeds` setting. Every seed requests the state of all other
-seeds, and then makes one of these transitions:
+seeds are the brokers listed in the `seeds` setting. A broker requests the state of the seeds, of
+the members that it remembers, and of all brokers that call it. It then makes one of these
+transitions:
 
     state     condition                                        next state
     empty     all seeds are empty and have the same seed       prepared (syncs a new genesis)
-              list, and this broker has the lowest id
+              list, no cluster calls any of them, and
+              this broker has the lowest id
     empty     a seed has a genesis that lists this disk        prepared (syncs that genesis)
     prepared  all seeds have this genesis, or a seed that      formed (the broker may vote)
               has it is already formed
-    empty     a formed seed has a genesis without this disk    asks to join that cluster
-    copied    the original disk is connected to a seed         waits
+    empty     a member has a genesis without this disk         asks to join that cluster
+    copied    the original disk is connected to a member       waits
     copied    brokers with original disks are a majority       formed (the broker has moved)
     copied    brokers with original disks are not a majority   formed (the cluster is a copy)
 
@@ -95,7 +97,8 @@ class SeedState(msgspec.Struct, frozen=True):
 
     `resumed` means that the seed has taken over a copied data directory (`TakeOver`) and has not
     restarted since. The other seeds still count this seed's disk as a copy. `connected` lists the
-    disks of the brokers that the seed is connected to.
+    disks of the brokers that the seed is connected to. `called_by` is the id of a cluster whose
+    members have connected to the seed, and `is_listening` means that it is too early to know.
     """
 
     node_id: int
@@ -105,6 +108,8 @@ class SeedState(msgspec.Struct, frozen=True):
     seeds: tuple[int, ...]
     resumed: bool = False
     connected: tuple[Member, ...] = ()
+    called_by: str = ""
+    is_listening: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,22 +159,26 @@ class RequestJoin:
 Step = Propose | Adopt | Form | RequestJoin | TakeOver | Resume | Wait
 
 
-def next_step(me: SeedState, others: Sequence[SeedState], expected_cluster_id: str) -> Step:
-    """Chooses the next step of cluster formation from the answers of the seeds.
+def next_step(
+    me: SeedState,
+    others: Sequence[SeedState],
+    expected_cluster_id: str,
+    members: Sequence[int] = (),
+) -> Step:
+    """Chooses the next step of cluster formation from the answers of the other brokers.
 
-    `others` are the other seeds that answered. A copy passes its original's incarnation in `me`.
+    `members` are the brokers that the disk remembers. A copy passes its original's incarnation in
+    `me`.
     """
-    if not me.seeds:
-        return Wait("the seed list is empty: set `seeds`, even for a cluster of one broker")
-    missing = set(me.seeds) - {me.node_id} - {other.node_id for other in others}
     if me.phase is Phase.EMPTY:
-        return _from_empty(me, others, missing, expected_cluster_id)
+        return _join(me, others, expected_cluster_id) or _begin(me, others, expected_cluster_id)
     assert me.genesis is not None
     if me.phase is Phase.COPIED:
-        return _from_copy(me, me.genesis, others)
+        return _from_copy(me, me.genesis, others, {me.node_id, *(members or me.seeds)})
     if any(o.phase is Phase.FORMED and o.genesis == me.genesis for o in others):
         return Form()
-    late = missing | {o.node_id for o in others if o.genesis != me.genesis}
+    prepared = {me.node_id, *(o.node_id for o in others if o.genesis == me.genesis)}
+    late = {voter.node_id for voter in me.genesis.voters} - prepared
     if late:
         return Wait(
             f"seeds {sorted(late)} have not stored the initial membership of cluster "
@@ -178,14 +187,13 @@ def next_step(me: SeedState, others: Sequence[SeedState], expected_cluster_id: s
     return Form()
 
 
-def _from_copy(me: SeedState, found: Genesis, others: Sequence[SeedState]) -> Step:
+def _from_copy(me: SeedState, found: Genesis, others: Sequence[SeedState], every: set[int]) -> Step:
     same_cluster = [other for other in others if other.genesis == found]
     if any(Member(me.node_id, me.incarnation) in other.connected for other in same_cluster):
         return Wait(
             f"this data directory is a copy, and broker {me.node_id} still runs with the original: "
             "stop one of the two"
         )
-    every = {me.node_id, *me.seeds}
     copies = {
         me.node_id,
         *(o.node_id for o in same_cluster if o.phase is Phase.COPIED or o.resumed),
@@ -204,34 +212,52 @@ def _from_copy(me: SeedState, found: Genesis, others: Sequence[SeedState]) -> St
     )
 
 
-def _from_empty(
-    me: SeedState, others: Sequence[SeedState], missing: set[int], expected_cluster_id: str
-) -> Step:
-    found = next((o.genesis for o in others if o.genesis is not None), None)
-    if found is not None:
-        if expected_cluster_id not in ("", found.cluster_id):
-            return Wait(
-                f"the seeds belong to cluster {found.cluster_id}, but this broker is configured "
-                f"to join {expected_cluster_id}"
-            )
-        if Member(me.node_id, me.incarnation) in found.voters:
-            return Adopt(found)
-        formed = [o.node_id for o in others if o.phase is Phase.FORMED and o.genesis == found]
-        if formed:
-            return RequestJoin(found, tuple(formed))
+def _join(me: SeedState, others: Sequence[SeedState], expected_cluster_id: str) -> Step | None:
+    """The step of an empty disk if another broker has a genesis."""
+    clusters = {o.genesis.cluster_id: o.genesis for o in others if o.genesis is not None}
+    if not clusters:
+        return None
+    if expected_cluster_id not in ("", *clusters):
         return Wait(
-            f"cluster {found.cluster_id} is being formed with another disk of broker "
-            f"{me.node_id}; this empty disk (incarnation {me.incarnation}) can join after the "
-            "cluster is formed"
+            f"the seeds belong to cluster {min(clusters)}, but this broker is configured "
+            f"to join {expected_cluster_id}"
         )
+    if len(clusters) > 1 and not expected_cluster_id:
+        return Wait(
+            f"the other brokers belong to the clusters {', '.join(sorted(clusters))}: set "
+            "cluster.id to the one that this broker must join"
+        )
+    found = clusters[expected_cluster_id or min(clusters)]
+    if Member(me.node_id, me.incarnation) in found.voters:
+        return Adopt(found)
+    formed = [o.node_id for o in others if o.phase is Phase.FORMED and o.genesis == found]
+    if formed:
+        return RequestJoin(found, tuple(formed))
+    return Wait(
+        f"cluster {found.cluster_id} is being formed with another disk of broker "
+        f"{me.node_id}; this empty disk (incarnation {me.incarnation}) can join after the "
+        "cluster is formed"
+    )
+
+
+def _begin(me: SeedState, others: Sequence[SeedState], expected_cluster_id: str) -> Step:
+    """The step of an empty disk if all brokers that have answered are empty too."""
+    seeds = [me, *(other for other in others if other.node_id in me.seeds)]
+    if called := next((seed for seed in seeds if seed.called_by), None):
+        return Wait(
+            f"members of cluster {called.called_by} are calling broker {called.node_id}, so no "
+            "new cluster is formed: add one of these members to `seeds`"
+        )
+    if not me.seeds:
+        return Wait("the seed list is empty: set `seeds`, even for a cluster of one broker")
     if expected_cluster_id:
         return Wait(f"this disk is empty and may only join cluster {expected_cluster_id}")
-    if missing:
+    if missing := set(me.seeds) - {seed.node_id for seed in seeds}:
         return Wait(f"seeds {sorted(missing)} have not answered yet")
-    mismatched = sorted(o.node_id for o in others if set(o.seeds) != set(me.seeds))
-    if mismatched:
+    if mismatched := sorted(o.node_id for o in seeds if set(o.seeds) != set(me.seeds)):
         return Wait(f"seeds {mismatched} have a seed list that differs from {sorted(me.seeds)}")
     if me.node_id != min(me.seeds):
         return Wait(f"broker {min(me.seeds)} is the first of the seeds and must start the cluster")
-    voters = [Member(o.node_id, o.incarnation) for o in others]
-    return Propose(tuple(sorted([*voters, Member(me.node_id, me.incarnation)])))
+    if any(seed.is_listening for seed in seeds):
+        return Wait("the seeds are listening for the members of an existing cluster")
+    return Propose(tuple(sorted(Member(seed.node_id, seed.incarnation) for seed in seeds)))

@@ -16,18 +16,22 @@ outdated, and the metadata also lacks a start that the directory knows to be rec
 
     1a 2b 3c (recorded)  1a 2b 3x 4y          the directory belongs to another history
 
+The two histories may also differ only in the starts of other brokers. Brokers therefore compare
+their `Timeline`s too. A history begins to differ with a start, which the other one lacks although
+its metadata log has passed that offset.
+
 Read next: `runtime.membership.copies` and `net.peers.handshake`, which act on the results.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.records import Start
+from quorate_broker.core.metadata.records import Member, Start
 from quorate_broker.core.metadata.topics.topics import Decision
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -58,6 +62,47 @@ class History(msgspec.Struct, frozen=True):
         if self.recorded is None or not known or not self.lacks(known[-1]):
             return False
         return self.recorded[0] >= known[0][0] and self.recorded not in known
+
+
+class Timeline(msgspec.Struct, frozen=True):
+    """The starts that the committed metadata log records before `offset`."""
+
+    offset: int = 0
+    starts: dict[str, tuple[tuple[Start, int], ...]] = {}
+    """The latest starts of each disk, each with an offset before which it was recorded."""
+
+    def of(self, incarnation: str) -> list[Start]:
+        return [start for start, _ in self.starts.get(incarnation, ())]
+
+    def with_starts(self, starts: Mapping[Member, Sequence[Start]], offset: int) -> Timeline:
+        """Returns the timeline of a log that has these starts at `offset`."""
+        found = {}
+        for member, latest in starts.items():
+            seen = dict(self.starts.get(member.incarnation, ()))
+            found[member.incarnation] = tuple(
+                (start, min(offset, seen.get(start, offset))) for start in latest
+            )
+        return Timeline(offset, found)
+
+    def shorten(self) -> Timeline:
+        """Returns only the last start of each disk, which is what a handshake carries."""
+        return Timeline(self.offset, {disk: one[-1:] for disk, one in self.starts.items()})
+
+    def contradicts(self, other: Timeline) -> bool:
+        """Whether neither log can be the beginning of the other. `other` may be shortened. A disk
+        that only one of them lists proves nothing, because the other may have retired it."""
+        for disk, theirs in other.starts.items():
+            if not (theirs and (mine := self.starts.get(disk))):
+                continue
+            last, last_offset = theirs[-1]
+            for start, offset in mine:
+                is_missed = start[0] > last[0] and offset <= other.offset
+                if is_missed or (start[0] == last[0] and start != last):
+                    return True
+            oldest = mine[0][0]
+            if last_offset <= self.offset and last[0] >= oldest[0] and last not in dict(mine):
+                return True
+        return False
 
 
 def record(image: Image, command: commands.RecordStart) -> Decision:

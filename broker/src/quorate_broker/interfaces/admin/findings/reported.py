@@ -35,6 +35,28 @@ class Meaning(NamedTuple):
 
 
 MEANINGS: Final[dict[str, Meaning]] = {
+    Trouble.OTHER_CLUSTER: Meaning(
+        Severity.PROBLEM,
+        "Another cluster, {reason}, answers at the address of {others}. Clients that connect there "
+        "use that cluster.",
+        (),
+        (Remedy.LEAVE_OTHER_CLUSTER,),
+        is_cause=True,
+        explains_absence=True,
+    ),
+    Trouble.CALLED_BY_OTHER_CLUSTER: Meaning(
+        Severity.PROBLEM,
+        "Another cluster, {reason}, expects its own broker {broker} at this broker's address. This "
+        "broker may have formed a second cluster after it lost its disk.",
+        (Remedy.LEAVE_OTHER_CLUSTER,),
+    ),
+    Trouble.BROKER_CLONED: Meaning(
+        Severity.PROBLEM,
+        "A clone of {others} runs at {reason}, and is refused.",
+        (),
+        (Remedy.STOP_CLONE,),
+    ),
+    Trouble.IS_CLONE: Meaning(Severity.OUTAGE, "{reason}.", (Remedy.STOP_CLONE,)),
     Trouble.REPLICA_OFFLINE: Meaning(
         Severity.PROBLEM,
         "Broker {broker} has taken replicas offline, and keeps their files: {reason}.",
@@ -79,6 +101,11 @@ _OF_LATER_VERSION: Final = Meaning(
 
 
 def explain(overview: Overview, settings: Settings) -> Iterator[Finding]:
+    """Yields each finding once, even if several brokers report it."""
+    return iter(dict.fromkeys(_explain_each(overview, settings)))
+
+
+def _explain_each(overview: Overview, settings: Settings) -> Iterator[Finding]:
     for node_id, condition, meaning in _list(overview):
         others, reason = steps.name_brokers(condition.brokers), condition.reason.rstrip(".")
         message = meaning.message.format(broker=node_id, others=others, reason=reason)

@@ -39,6 +39,15 @@ _WORDINGS: Final = {
         "Keep both sets of disks, and choose the set whose records you need. Start every broker "
         "with its disk of that set, or with an empty disk if it has none."
     ),
+    Remedy.LEAVE_OTHER_CLUSTER: _Wording(
+        "Copy any records that clients have written to {brokers} in the wrong cluster. Then stop "
+        "{brokers}, and keep the data directory. Start again with the right data directory or an "
+        "empty one, and with cluster.id set."
+    ),
+    Remedy.STOP_CLONE: _Wording(
+        "Stop the clone of {brokers}. To make it another broker, give it an empty data directory "
+        "and its own node.id."
+    ),
     Remedy.REPAIR_DISK: _Wording("Check and repair the disk and the network of {brokers}."),
     Remedy.REPAIR_NETWORK: _Wording(
         "Check the firewall, the routes and the MTU between {brokers} and the other brokers.",

@@ -2,8 +2,9 @@
 
 Every connection attempt (a "dial") resolves the host name again, since a broker's address may have
 changed. After a failed attempt, the dialer backs off for up to a second. For several seconds after
-a pod has started, DNS may return an old address or no address. The dialer therefore alternates
-between the DNS result and the source IP address of the other broker's inbound connections.
+a pod has started, DNS may return an old address or no address. The dialer therefore also tries the
+source IP address of the other broker's inbound connections. It also tries the address that the
+broker announces on these connections, and keeps that address if the broker has moved there.
 
 The `bulk` connection carries appends, and the `control` connection carries everything else. The
 loss of a control connection is reported to this broker's `Handler` immediately. Read next:
@@ -20,17 +21,20 @@ from collections.abc import Callable
 
 import msgspec
 
+from quorate_broker.core.metadata.conditions import Trouble
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import raft_frames, rpc
+from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.handshake import (
     FORKED,
     PADDING,
     REPLIES_ON_BULK_SINCE,
+    RUNNING,
     LocalPeer,
     Welcome,
     decode,
 )
-from quorate_broker.interfaces.net.peers.lookup import Addresses
+from quorate_broker.interfaces.net.peers.lookup import Addresses, Lookup
 from quorate_broker.interfaces.net.peers.peer_connections import (
     BULK,
     CONTROL,
@@ -96,20 +100,15 @@ class PeerDialer:
                     self._start(remote, connection.purpose, tasks)
 
     async def _stay_connected(self, remote: PeerState, purpose: str) -> None:
-        delay, by_name = REDIAL_MIN_S, True
+        delay = REDIAL_MIN_S
         while True:
-            try:
-                connection = await self._dial(remote, purpose, by_name)
-            except (OSError, TimeoutError, PeerLost) as error:
-                if by_name:
-                    self._report(remote, purpose, str(error) or NO_ANSWER)
-                by_name = not by_name
+            if (connection := await self._find(remote, purpose)) is None:
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(delay * (0.5 + self._random.random())):
                         await remote.has_connected.wait()
                 delay = min(delay * 2, REDIAL_MAX_S)
                 continue
-            delay, by_name = REDIAL_MIN_S, True
+            delay = REDIAL_MIN_S
             self._attach(remote, purpose, connection)
             try:
                 await connection.lost.wait()
@@ -117,6 +116,22 @@ class PeerDialer:
                 self._drop(remote, connection)
             if connection.is_replaced:
                 return
+
+    async def _find(self, remote: PeerState, purpose: str) -> PeerConnection | None:
+        """Dial each address at which the broker may be, until it answers."""
+        known = remote.address
+        for address, is_move in self._registry.list_routes(remote).items():
+            try:
+                connection = await self._dial(remote, purpose, remote.find_lookup(address))
+            except (OSError, TimeoutError, PeerLost) as error:
+                if address == known:
+                    self._report(remote, purpose, str(error) or NO_ANSWER)
+                continue
+            if is_move and remote.address == known:
+                log.info("Broker %d has moved to %s:%d", remote.node_id, *address)
+                remote.move(address)
+            return connection
+        return None
 
     def _report(self, remote: PeerState, purpose: str, reason: str) -> None:
         if purpose == CONTROL and remote.last_error != reason:
@@ -128,18 +143,16 @@ class PeerDialer:
                 reason,
             )
 
-    async def _dial(self, remote: PeerState, purpose: str, by_name: bool) -> PeerConnection:
+    async def _dial(self, remote: PeerState, purpose: str, lookup: Lookup) -> PeerConnection:
         connection = PeerConnection(
             purpose=purpose, welcome=asyncio.get_running_loop().create_future()
         )
         async with asyncio.timeout(DIAL_TIMEOUT_S):
-            host = "" if by_name else self._registry.caller_host(remote.node_id)
-            known = [(host, remote.address[1])] if host else await remote.lookup.addresses()
-            protocol = await self._connect(remote.node_id, known)
+            protocol = await self._connect(remote.node_id, await lookup.addresses())
             connection.protocol = protocol
             self._registry.dialled[protocol] = connection
             try:
-                hello = msgspec.msgpack.encode(self._local.hello(purpose))
+                hello = msgspec.msgpack.encode(self._local.hello(purpose, remote.node_id))
                 protocol.send(rpc.encode(Kind.HELLO, 0, hello, PADDING))
                 assert connection.welcome is not None
                 self._check(remote, await connection.welcome)
@@ -155,20 +168,29 @@ class PeerDialer:
 
     def _check(self, remote: PeerState, welcome: Welcome) -> None:
         """Check the peer's WELCOME. Raises PeerLost if either end refuses the other."""
-        peer = Peer(welcome.node_id, welcome.incarnation)
-        if welcome.retired and self._local.cluster_id in ("", welcome.cluster_id):
+        local, peer = self._local, Peer(welcome.node_id, welcome.incarnation)
+        if local.is_other_cluster(welcome.cluster_id):
+            self._registry.note(Conflict(Trouble.OTHER_CLUSTER, remote.node_id, welcome.cluster_id))
+            raise PeerLost(f"cluster {welcome.cluster_id} is not this cluster, {local.cluster_id}")
+        if peer in local.retired:
+            raise PeerLost(f"incarnation {welcome.incarnation} has been retired")
+        is_forked = welcome.is_forked or local.is_forked(welcome)
+        # A broker that the cluster has accepted takes no orders from another history.
+        if welcome.retired and not (is_forked and local.introduction.is_established):
             self._handler.on_retired(peer)
-        if welcome.is_forked or self._local.forked.get(peer.node_id) == welcome.boot:
+        elif is_forked:
             self.on_fork(peer.node_id, welcome.boot)
             raise PeerLost(FORKED)
+        elif welcome.last_start and not self._handler.on_last_start(welcome.last_start):
+            raise PeerLost("it knows a later start of this broker, with another data directory")
+        elif welcome.is_clone:
+            self._handler.on_clone(peer)
         if welcome.refused is not None:
             raise PeerLost(welcome.refused)
-        if welcome.last_start and not self._handler.on_last_start(welcome.last_start):
-            raise PeerLost("it knows a later start of this broker, with another data directory")
         if welcome.node_id != remote.node_id:
             raise PeerLost(f"broker {welcome.node_id} answers at this address")
-        if peer in self._local.retired:
-            raise PeerLost(f"incarnation {welcome.incarnation} has been retired")
+        if self._registry.find_rival(peer, welcome.boot):
+            raise PeerLost(RUNNING.format(peer.node_id))
 
     async def _connect(self, node_id: int, addresses: Addresses) -> RpcProtocol:
         """Connect to the first address that answers; each address gets an equal share of the

@@ -4,18 +4,28 @@ The broker that opens the connection sends HELLO (versions, cluster, identity). 
 replies with WELCOME, which contains that broker's identity or the reason for a refusal. Both
 messages are maps with field names, so that either broker may run a newer version: unknown fields
 are ignored, and missing fields take their default. A connection uses the highest version that both
-ends support; `VERSION` lists what each version adds. Read next: `peer_connections`.
+ends support; `VERSION` lists what each version adds.
+
+Both ends check what the other one tells about itself:
+
+    the other broker                          result
+    belongs to another cluster                refused, and reported
+    was replaced or removed                   refused; it moves its files to retired/
+    belongs to another history (`starts`)     refused until it restarts, and reported
+    is a second process of a running broker   refused, and reported; it marks its disk as a clone
+    lacks a start that the cluster recorded   it disconnects, and marks its disk as outdated
+
+Read next: `peer_connections`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
 import msgspec
 
-from quorate_broker.core.metadata.membership.starts import History
+from quorate_broker.core.metadata.membership.starts import History, Timeline
 from quorate_broker.core.metadata.records import Start
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import rpc
@@ -31,7 +41,21 @@ BULK_HEARTBEATS_SINCE = 4
 PADDING = (bytes(10_000),)
 """The bulk of HELLO and WELCOME. It fills a jumbo frame, so a link that drops large packets never
 connects. Such a link would carry a leader's heartbeats, but none of its records."""
+RUNNING = "another process of broker {} is still connected"
+CLONE = "it is a clone of broker {}, which was already running with another copy of this disk"
 FORKED = "the disks of the two brokers belong to different histories of this cluster"
+
+
+class Introduction(msgspec.Struct, frozen=True):
+    """What a broker tells about its process."""
+
+    address: tuple[str, int] | None = None
+    """Where other brokers reach it."""
+    original: str = ""
+    """The incarnation of its disk, while that disk is a copy and has a temporary one."""
+    is_established: bool = False
+    """Whether the cluster has accepted this start. The process is then no clone."""
+    is_clone: bool = False
 
 
 class Hello(msgspec.Struct, frozen=True):
@@ -45,6 +69,14 @@ class Hello(msgspec.Struct, frozen=True):
     """A random id that changes each time the broker restarts."""
     history: History | None = None
     """The latest starts of the broker's data directory."""
+    timeline: Timeline = Timeline()
+    introduction: Introduction = Introduction()
+    to: int = 0
+    """The id of the broker that is expected at this address. Older versions send none."""
+
+    @property
+    def disk(self) -> Peer:
+        return Peer(self.node_id, self.introduction.original or self.incarnation)
 
 
 class Welcome(msgspec.Struct, frozen=True):
@@ -53,7 +85,8 @@ class Welcome(msgspec.Struct, frozen=True):
     `refused` is the reason for a refusal, or None. `retired` means that the connecting broker has
     been removed from the cluster or replaced, so retrying is pointless. `last_start` is the
     connecting broker's last start that the metadata records, and `is_forked` means that the two
-    brokers belong to different histories of the cluster (`membership.starts`).
+    brokers belong to different histories of the cluster (`membership.starts`). `is_clone` means
+    that another process of the connecting broker is certainly running.
     """
 
     version: int
@@ -65,6 +98,8 @@ class Welcome(msgspec.Struct, frozen=True):
     retired: bool = False
     last_start: Start | None = None
     is_forked: bool = False
+    is_clone: bool = False
+    timeline: Timeline = Timeline()
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,12 +131,13 @@ class LocalPeer:
     version: int = VERSION
     """The highest protocol version that this broker supports."""
     history: History | None = None
-    starts: Mapping[Peer, Sequence[Start]] = field(default_factory=dict)
+    introduction: Introduction = field(default_factory=Introduction)
+    timeline: Timeline = field(default_factory=Timeline)
     forked: dict[int, str] = field(default_factory=dict)
     """The `boot` of each broker that has run with a disk of another history. Often only one of the
     two brokers can tell, so both remember the result until the other broker restarts."""
 
-    def hello(self, purpose: str) -> Hello:
+    def hello(self, purpose: str, to: int = 0) -> Hello:
         me = self.me
         return Hello(
             MIN_VERSION,
@@ -112,16 +148,16 @@ class LocalPeer:
             purpose,
             self.boot,
             self.history,
+            self.timeline.shorten(),
+            self.introduction,
+            to,
         )
 
     def welcome(self, hello: Hello, certified: BrokerName | None = None) -> Welcome:
         """Accept or refuse a HELLO. `certified` is the broker name in the peer's certificate."""
-        peer, refusal = Peer(hello.node_id, hello.incarnation), self._refusal(hello, certified)
-        known = self.starts.get(peer, ())
-        is_forked = refusal is None and (
-            self.forked.get(peer.node_id) == hello.boot
-            or (hello.history is not None and hello.history.has_forked(known))
-        )
+        refusal, known = self._refusal(hello, certified), self.timeline.of(hello.incarnation)
+        is_forked = refusal is None and self.is_forked(hello)
+        is_same_cluster = "" != hello.cluster_id == self.cluster_id
         return Welcome(
             min(self.version, hello.max_version),
             self.cluster_id,
@@ -132,7 +168,25 @@ class LocalPeer:
             self._is_retired(hello),
             known[-1] if known else None,
             is_forked,
+            timeline=self.timeline.shorten() if is_same_cluster else Timeline(),
         )
+
+    def is_forked(self, other: Hello | Welcome) -> bool:
+        """Whether the other broker belongs to another history of this cluster."""
+        if self.forked.get(other.node_id) == other.boot:
+            return True
+        if other.cluster_id == self.cluster_id and self.timeline.contradicts(other.timeline):
+            return True
+        history = other.history if isinstance(other, Hello) else None
+        return history is not None and history.has_forked(self.timeline.of(other.incarnation))
+
+    def is_outdated(self, hello: Hello) -> bool:
+        """Whether the other broker's disk lacks its last recorded start."""
+        known = self.timeline.of(hello.incarnation)
+        return bool(known) and hello.history is not None and hello.history.lacks(known[-1])
+
+    def is_other_cluster(self, cluster_id: str) -> bool:
+        return "" != cluster_id != self.cluster_id != ""
 
     def _refusal(self, hello: Hello, certified: BrokerName | None) -> str | None:
         if certified is not None and not certified.is_valid_for(hello.node_id):
@@ -143,8 +197,10 @@ class LocalPeer:
                 f"protocol versions {theirs} are not supported; this broker supports "
                 f"{MIN_VERSION}-{self.version}"
             )
-        if hello.cluster_id and self.cluster_id and hello.cluster_id != self.cluster_id:
+        if self.is_other_cluster(hello.cluster_id):
             return f"cluster {hello.cluster_id} is not this cluster, {self.cluster_id}"
+        if self.introduction.is_clone:
+            return f"this process is a clone of broker {self.me.node_id}"
         if hello.node_id == self.me.node_id:
             return f"both ends have the broker id {hello.node_id}"
         if self._is_retired(hello):

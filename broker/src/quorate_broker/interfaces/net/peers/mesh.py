@@ -27,17 +27,18 @@ from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequen
 
 import msgspec
 
-from quorate_broker.core.metadata.membership.starts import History
-from quorate_broker.core.metadata.records import Start
+from quorate_broker.core.metadata.membership.starts import History, Timeline
 from quorate_broker.core.raft import encoding
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.interfaces.net.lent_sockets import LentSockets
 from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.acceptor import PeerAcceptor
+from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.dialer import PeerDialer
 from quorate_broker.interfaces.net.peers.handshake import (
     BULK_HEARTBEATS_SINCE,
     REPLIES_ON_BULK_SINCE,
+    Introduction,
     LocalPeer,
 )
 from quorate_broker.interfaces.net.peers.lookup import Lookup
@@ -80,6 +81,7 @@ class Mesh:
         self._server = RpcServer(self._relay.on_request)
         self._dialer = PeerDialer(self._local, self._registry, self._client, handler, source)
         self._acceptor = PeerAcceptor(self._local, self._registry, self._server, handler, clock)
+        self._acceptor.on_unknown = self.set_address
         self._dialer.on_fork = self._acceptor.refuse_fork
         self._tasks: asyncio.TaskGroup | None = None
         self.tls: PeerTls | None = None
@@ -109,7 +111,10 @@ class Mesh:
     async def run(self, seeds: Mapping[int, Address], ready: asyncio.Event) -> None:
         loop = asyncio.get_running_loop()
         for node_id, address in seeds.items():
-            self.set_address(node_id, *address)
+            if node_id not in self._registry.remotes:
+                self.set_address(node_id, *address)
+            if (seed := self._registry.get(node_id)) is not None:
+                seed.seed = address
         host, port = self._bind
         server = await loop.create_server(
             self._acceptor.accept,
@@ -174,8 +179,17 @@ class Mesh:
             self._registry.remotes[node_id] = remote
             if self._tasks is not None:
                 self._dialer.start(remote, self._tasks)
-        elif remote.address != (host, port):
-            remote.address, remote.lookup = (host, port), Lookup(host, port)
+        else:
+            remote.move((host, port))
+
+    def list_addresses(self) -> dict[int, Address]:
+        return {node_id: remote.address for node_id, remote in self._registry.remotes.items()}
+
+    def list_callers(self) -> dict[int, str]:
+        return self._registry.list_callers()
+
+    def list_conflicts(self) -> list[Conflict]:
+        return self._registry.conflicts.list_current(self._clock.monotonic_ms())
 
     def remove(self, node_id: int) -> None:
         remote = self._registry.remotes.pop(node_id, None)
@@ -184,13 +198,18 @@ class Mesh:
                 task.cancel()
             self._registry.disconnect(node_id)
 
-    def set_history(self, history: History) -> None:
-        self._local.history = history
+    def introduce(self, history: History, introduction: Introduction) -> None:
+        self._local.history, self._local.introduction = history, introduction
 
-    def set_starts(self, starts: Mapping[Peer, Sequence[Start]]) -> None:
-        before, self._local.starts = self._local.starts, starts
-        if not before:
+    def set_timeline(self, timeline: Timeline) -> None:
+        before, self._local.timeline = self._local.timeline, timeline
+        if not before.starts:
             self._acceptor.review_histories()
+
+    def refuse_fork(self, node_id: int) -> None:
+        for _, connection in self._registry.connections():
+            if connection.peer is not None and connection.peer.node_id == node_id:
+                self._acceptor.refuse_fork(node_id, connection.boot)
 
     @property
     def forked(self) -> Collection[int]:

@@ -11,11 +11,12 @@ import asyncio
 from collections import Counter
 from dataclasses import dataclass, field
 
-from quorate_broker.core.metadata.membership.starts import History
 from quorate_broker.core.raft.messages import Peer
-from quorate_broker.interfaces.net.peers.handshake import BULK_HEARTBEATS_SINCE, Welcome
+from quorate_broker.interfaces.net.peers.conflicts import Conflict, Conflicts
+from quorate_broker.interfaces.net.peers.handshake import BULK_HEARTBEATS_SINCE, Hello, Welcome
 from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
+from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.clock import Clock
 
 CONTROL = "control"
@@ -38,8 +39,8 @@ class PeerConnection:
     boot: str = ""
     host: str = ""
     """The peer's address, on accepted connections."""
-    history: History | None = None
-    """The starts that the peer has listed in its HELLO, on accepted connections."""
+    hello: Hello | None = None
+    """The peer's HELLO, on accepted connections."""
     version: int = 1
     since_ms: int = 0
     requests: int = 0
@@ -68,6 +69,8 @@ class PeerState:
     node_id: int
     address: Address
     lookup: Lookup
+    seed: Address | None = None
+    """The address in the setting `seeds`, which is still tried if the broker has moved."""
     control: PeerConnection | None = None
     bulk: PeerConnection | None = None
     last_seen_ms: int = -ALIVE_TIMEOUT_MS
@@ -83,6 +86,18 @@ class PeerState:
     """Ends the pause of one connection when the other has opened. A leader that is elected over the
     control connection would otherwise lose its first append."""
 
+    other_lookups: BoundedMap[Address, Lookup] = field(default_factory=lambda: BoundedMap(8))
+
+    def find_lookup(self, address: Address) -> Lookup:
+        if address == self.address:
+            return self.lookup
+        lookup = self.other_lookups.get(address) or Lookup(*address)
+        self.other_lookups.put_last(address, lookup)
+        return lookup
+
+    def move(self, address: Address) -> None:
+        self.address, self.lookup = address, self.find_lookup(address)
+
     @property
     def connections(self) -> list[PeerConnection]:
         """The outbound connections to that broker."""
@@ -95,6 +110,7 @@ class PeerRegistry:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
+        self.conflicts = Conflicts()
         self.remotes: dict[int, PeerState] = {}
         self.dialled: dict[RpcProtocol, PeerConnection] = {}
         self.accepted: dict[RpcProtocol, PeerConnection] = {}
@@ -136,12 +152,43 @@ class PeerRegistry:
                 found.append((node_id, purpose))
         return found
 
+    def _list_inbound(self, node_id: int) -> list[PeerConnection]:
+        return [one for one in self.accepted.values() if one.peer and one.peer.node_id == node_id]
+
     def caller_host(self, node_id: int) -> str:
         """The source address of a broker's inbound connections, or "" if there are none."""
-        for connection in self.accepted.values():
-            if connection.peer and connection.peer.node_id == node_id:
-                return connection.host
-        return ""
+        return next((one.host for one in self._list_inbound(node_id)), "")
+
+    def list_routes(self, remote: PeerState) -> dict[Address, bool]:
+        """The addresses at which to look for a broker, in this order. The value says whether the
+        address replaces the known one if the broker answers there."""
+        routes = {remote.address: False}
+        if host := self.caller_host(remote.node_id):
+            hello = self._list_inbound(remote.node_id)[0].hello
+            announced = (hello and hello.introduction.address) or remote.address
+            routes.setdefault((host, remote.address[1]), False)
+            routes[announced] = announced != remote.address
+            routes.setdefault((host, announced[1]), False)
+        if remote.seed is not None:
+            routes.setdefault(remote.seed, True)
+        return routes
+
+    def list_callers(self) -> dict[int, str]:
+        """The cluster ids of the connected brokers that take this one for a member."""
+        hellos = (one.hello for one in self.accepted.values())
+        return {one.node_id: one.cluster_id for one in hellos if one and one.cluster_id}
+
+    def find_rival(self, disk: Peer, boot: str) -> PeerState | None:
+        """Returns the broker with this disk if it is alive, but with another process than `boot`.
+        That process may also have ended a moment ago."""
+        remote = self.remotes.get(disk.node_id)
+        if remote is None or remote.control is None or not self.alive(disk.node_id):
+            return None
+        is_other = remote.control.peer == disk and "" != remote.control.boot != boot != ""
+        return remote if is_other else None
+
+    def note(self, conflict: Conflict) -> None:
+        self.conflicts.record(conflict, self._clock.monotonic_ms())
 
     def replaced_by(self, connection: PeerConnection) -> list[RpcProtocol]:
         """Return the old connections to close now that `connection` has been accepted.

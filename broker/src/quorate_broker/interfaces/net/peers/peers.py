@@ -15,9 +15,11 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Protocol
 
-from quorate_broker.core.metadata.membership.starts import History
+from quorate_broker.core.metadata.membership.starts import History, Timeline
 from quorate_broker.core.metadata.records import Start
 from quorate_broker.core.raft.messages import Message, Peer
+from quorate_broker.interfaces.net.peers.conflicts import Conflict
+from quorate_broker.interfaces.net.peers.handshake import Introduction
 from quorate_broker.interfaces.net.peers.peer_tls import PeerTls
 from quorate_broker.interfaces.net.peers.rpc import Buffer
 
@@ -46,6 +48,10 @@ class Handler(Protocol):
 
     def on_retired(self, reporter: Peer) -> None:
         """Called when another broker reports that this broker was removed or replaced."""
+        ...
+
+    def on_clone(self, reporter: Peer) -> None:
+        """Called when another broker reports that this broker runs twice."""
         ...
 
     def on_refused(self, node_id: int) -> None:
@@ -94,12 +100,28 @@ class Peers(Protocol):
         connections from them are refused."""
         ...
 
-    def set_history(self, history: History) -> None:
-        """Set the starts of this broker's data directory, which it sends when it connects."""
+    def list_addresses(self) -> Mapping[int, tuple[str, int]]:
+        """The addresses in use, including those that the brokers have announced themselves."""
         ...
 
-    def set_starts(self, starts: Mapping[Peer, Sequence[Start]]) -> None:
-        """Set the members' recorded starts. Each member receives its last one when it connects."""
+    def list_callers(self) -> Mapping[int, str]:
+        """The cluster ids of the brokers that have connected to this one, by broker id."""
+        ...
+
+    def list_conflicts(self) -> Sequence[Conflict]:
+        """The clones and the brokers of other clusters that this broker is refusing."""
+        ...
+
+    def introduce(self, history: History, introduction: Introduction) -> None:
+        """Set what this broker tells about its data directory and itself when it connects."""
+        ...
+
+    def set_timeline(self, timeline: Timeline) -> None:
+        """Set the members' recorded starts, which every handshake compares."""
+        ...
+
+    def refuse_fork(self, node_id: int) -> None:
+        """Refuse a broker until it restarts, because it belongs to another history."""
         ...
 
     @property

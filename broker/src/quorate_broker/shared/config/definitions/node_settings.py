@@ -148,8 +148,18 @@ class NodeSettings:
         (),
         "Brokers that initially form the cluster, similar to Kafka's controller.quorum.voters."
         " Each entry has the format id@host:port, with the broker's RPC port. If the list is"
-        " empty, this broker never forms a new cluster",
+        " empty, this broker never forms a new cluster. A broker that has joined a cluster also"
+        " finds the other members without this list",
         alias="seed_servers",
+    )
+    cluster_formation_delay_ms: int = row(
+        "cluster.formation.delay.ms",
+        Kind.INTEGER,
+        2_000,
+        "How long a seed with an empty disk listens for the members of an existing cluster before"
+        " it forms a new one. Members call at least every 1.5 seconds",
+        minimum=0,
+        maximum=600_000,
     )
     rpc_host: str = string(
         "rpc.host", "0.0.0.0", "Bind address of the RPC listener for other brokers"

@@ -1,0 +1,112 @@
+"""Keeps what a broker needs to know about its cluster before it has loaded the metadata.
+
+The file cluster.json lists the members with their addresses, so that the seeds are only a first
+contact. It also has the cluster's `Timeline`, which the first handshake already compares. Like
+settings.json, the file is only a copy, and is written again if it is missing.
+
+The file stays when the cluster rejects the disk and the other files move to retired/. The emptied
+broker then still finds its cluster, and forms no other one. Read next: `formation`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+import msgspec
+
+from quorate_broker.core.log import checked_file
+from quorate_broker.core.log.datadir import DataDir
+from quorate_broker.core.log.disk import Disk
+from quorate_broker.core.metadata.image import Image
+from quorate_broker.core.metadata.membership.starts import Timeline
+from quorate_broker.interfaces.net.peers.peer_connections import Address
+from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.runtime.storage.disks import Disks
+from quorate_broker.shared import config
+
+log = logging.getLogger("quorate_broker.node.membership.memory")
+
+NAME = "cluster.json"
+SAVE_INTERVAL_S = 1.0
+
+
+class KnownCluster(msgspec.Struct, frozen=True):
+    cluster_id: str = ""
+    incarnation: str = ""
+    """The disk whose metadata log has the `timeline`."""
+    members: tuple[int, ...] = ()
+    addresses: dict[int, Address] = {}
+    seeds: dict[int, Address] = {}
+    """The setting `seeds` at the time when the addresses were stored."""
+    timeline: Timeline = Timeline()
+
+
+def read(disk: Disk, datadir: DataDir, settings: config.Settings) -> KnownCluster:
+    """Returns the part of the file that applies to this disk and these settings. Blocking."""
+    node, seeds = datadir.copied or datadir.node, list_seeds(settings)
+    known = checked_file.read(disk, datadir.path, NAME, KnownCluster) or KnownCluster()
+    if (node.cluster_id or settings.cluster_id) not in ("", known.cluster_id):
+        known = KnownCluster()
+    timeline = known.timeline if known.incarnation == node.incarnation else Timeline()
+    # If another seed has got a new address, this may be a copy of the cluster in another place.
+    # Such a copy must not contact the original brokers.
+    others = (known.seeds.keys() & seeds.keys()) - {node.node_id}
+    has_moved = any(seeds[one] != known.seeds[one] for one in others)
+    addresses = {} if has_moved else known.addresses
+    return KnownCluster(
+        known.cluster_id, node.incarnation, known.members, addresses, seeds, timeline
+    )
+
+
+def list_seeds(settings: config.Settings) -> dict[int, Address]:
+    return {seed.node_id: (seed.host, seed.port) for seed in settings.seeds}
+
+
+class ClusterMemory:
+    """Follows the metadata, and passes what it knows to the peer connections and to the file."""
+
+    def __init__(self, known: KnownCluster, peers: Peers) -> None:
+        self.known = known
+        self._peers = peers
+        self._is_changed = asyncio.Event()
+        self._starts: object = None
+        peers.set_timeline(known.timeline)
+        for node_id, address in known.addresses.items():
+            peers.set_address(node_id, *address)
+
+    def update(self, image: Image, offset: int, is_current: bool) -> bool:
+        """Adopts the metadata up to `offset`. Returns False if the file is ahead of it."""
+        timeline = self.known.timeline
+        if not image.members or (offset < timeline.offset and not is_current):
+            return False
+        if image.starts is not self._starts:
+            self._starts, timeline = image.starts, timeline.with_starts(image.starts, offset)
+        members = tuple(sorted(one.node_id for one in image.members))
+        if len(members) > 1 or members != self.known.members:
+            self._is_changed.set()
+        self.known = msgspec.structs.replace(
+            self.known,
+            cluster_id=image.cluster_id,
+            members=members,
+            timeline=Timeline(offset, timeline.starts),
+        )
+        self._peers.set_timeline(self.known.timeline)
+        return True
+
+    async def run(self, disks: Disks, disk: Disk, path: str) -> None:
+        while True:
+            await self._is_changed.wait()
+            self._is_changed.clear()
+            try:
+                await self._save(disks, disk, path)
+            except OSError as error:
+                log.debug("%s/%s cannot be written, trying again: %s", path, NAME, error)
+                self._is_changed.set()
+            await asyncio.sleep(SAVE_INTERVAL_S)
+
+    async def _save(self, disks: Disks, disk: Disk, path: str) -> None:
+        in_use = self._peers.list_addresses()
+        addresses = {one: in_use[one] for one in self.known.members if one in in_use}
+        known = msgspec.structs.replace(self.known, addresses=addresses)
+        await disks.call(lambda: checked_file.write(disk, path, NAME, known))
