@@ -65,6 +65,7 @@ ON_THEIR_OWN = {
     "schema-registry": "tests/docs/test_schema_registry_guide.py",
     "test-applications": "tests/plugin/test_guide.py",
     "without-kubernetes": "tests/docs/test_without_kubernetes.py",
+    "add-and-remove-brokers": "tests/docs/test_add_and_remove_brokers.py",
 }
 """Guides that need no Kubernetes or their own setup, each with the test that follows it."""
 _BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)

@@ -18,7 +18,7 @@ from quorate_testkit.broker.processes import eventually
 
 CLONE = "/srv/quorate"
 """The path of this repository on each machine. The original path may be hidden, as /tmp is."""
-_REPOSITORY = pathlib.Path(__file__).resolve().parents[4]
+REPOSITORY = pathlib.Path(__file__).resolve().parents[4]
 _BOOT = r"""
 set -eu
 mount --make-rprivate /
@@ -72,7 +72,7 @@ class Machine:
 
     def _first_process(self) -> int | None:
         assert self._process.poll() is None, f"{self.name} did not boot"
-        for line in _children(self._process.pid):
+        for line in list_descendants(self._process.pid):
             with contextlib.suppress(OSError):
                 if pathlib.Path(f"/proc/{line}/comm").read_text() == "systemd\n":
                     return line
@@ -113,7 +113,7 @@ def machine(name: str, files: pathlib.Path | None = None) -> Iterator[Machine]:
     with tempfile.TemporaryDirectory(prefix=f"{name}-") as folder:
         command = ["unshare", "--mount", "--uts", "--ipc", "--net", "bash", "-c", _BOOT, "boot"]
         group = pathlib.Path(folder).name
-        words = [*command, folder, group, str(files or ""), str(_REPOSITORY), CLONE]
+        words = [*command, folder, group, str(files or ""), str(REPOSITORY), CLONE]
         process = subprocess.Popen(words, stderr=subprocess.DEVNULL)
         made = Machine(name, process)
         try:
@@ -126,7 +126,7 @@ def machine(name: str, files: pathlib.Path | None = None) -> Iterator[Machine]:
             )
 
 
-def _children(pid: int) -> Sequence[int]:
+def list_descendants(pid: int) -> Sequence[int]:
     """All descendants of a process."""
     found: list[int] = []
     try:
@@ -134,7 +134,7 @@ def _children(pid: int) -> Sequence[int]:
     except (FileNotFoundError, ProcessLookupError):  # the process has just exited
         return found
     for child in listed.split():
-        found += [int(child), *_children(int(child))]
+        found += [int(child), *list_descendants(int(child))]
     return found
 
 
