@@ -8,9 +8,13 @@ import pytest
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.partition.replica import CorruptReplica
-from quorate_broker.core.raft.messages import HardState
+from quorate_broker.core.raft.messages import AppendReply, HardState, Heartbeat
 from quorate_broker.shared.errors import KafkaError
-from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster, run_with_topic
+from quorate_testkit.broker.harnesses.in_process_cluster import (
+    End,
+    InProcessCluster,
+    run_with_topic,
+)
 from quorate_testkit.broker.harnesses.single_node import produce
 
 EVERYONE = (1, 2, 3)
@@ -140,6 +144,31 @@ def test_a_failed_follower_of_a_quiesced_group_leaves_the_in_sync_set() -> None:
         await cluster.until(lambda: sick not in parts[leader].replica.state.in_sync)
 
     run(test, "replica.lag.time.max.ms=2000")
+
+
+@pytest.mark.parametrize("claim", ["a longer log", "the same term"])
+def test_a_message_from_another_history_stops_no_leader(monkeypatch, claim: str) -> None:
+    refused = []
+    monkeypatch.setattr(End, "refuse_fork", lambda _, node_id: refused.append(node_id))
+
+    async def test(cluster: InProcessCluster) -> None:
+        topic = cluster.replicas("t")[await at_rest(cluster)]
+        controllers = (node.parts.controller for node in cluster.nodes.values())
+        metadata = next(one.partition for one in controllers if one.leads)
+        for leader in (topic, metadata):
+            term, beyond = leader.state.term, leader.replica.log.last_index + 100
+            sender = next(
+                one for one in leader.state.members.voters if one != leader.replica.member.me
+            )
+            is_reply = claim == "a longer log"
+            message = AppendReply(term, beyond, beyond) if is_reply else Heartbeat(term, beyond)
+            leader.receive(sender, message)
+        await produce(topic, (b"k", b"after"))
+        assert refused == [sender.node_id]
+        assert metadata.is_leader
+        assert [node.failure for node in cluster.nodes.values()] == [None] * 3
+
+    run(test)
 
 
 def test_a_replica_that_moves_away_leaves_its_vote_behind_until_its_topic_is_gone() -> None:

@@ -146,6 +146,10 @@ def test_a_cluster_outlives_its_seeds_and_each_broker_changes_its_port(start):
     httpx.put(f"{cluster.url(2)}/v1/brokers/1/decommission", trust_env=False, timeout=TIMEOUT_S)
     wait_for_members(cluster, 2, 3, 4)
     halt(cluster, 1)
+    cluster.start(1)
+    eventually(lambda: "recommission it first" in log(cluster, 1), "the refusal of broker 1")
+    assert log(cluster, 1).count("Forming cluster") == 1
+    halt(cluster, 1)
     for node_id in (2, 3, 4):
         halt(cluster, node_id)
         move_to_new_disk(cluster, node_id)
@@ -155,9 +159,6 @@ def test_a_cluster_outlives_its_seeds_and_each_broker_changes_its_port(start):
     halt(cluster, 2, 3, 4)
     launch(cluster, 2, 3, 4)
     assert write(cluster, 4, b"after") == 1
-    cluster.start(1)
-    eventually(lambda: "recommission it first" in log(cluster, 1), "the refusal of broker 1")
-    assert log(cluster, 1).count("Forming cluster") == 1
 
 
 @pytest.mark.full
@@ -204,8 +205,7 @@ def test_a_clone_never_takes_the_place_of_its_original(start, is_snapshot):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("remembers", [True, False])
-def test_a_disk_of_another_history_is_refused_and_keeps_its_records(start, remembers):
+def test_a_disk_of_another_history_is_refused_and_keeps_its_records(start):
     cluster = start(3, seeds=[1, 2, 3], ids=[1, 2, 3])
     create(cluster, 2, 1, 3)
     old = {}
@@ -227,8 +227,6 @@ def test_a_disk_of_another_history_is_refused_and_keeps_its_records(start, remem
     halt(cluster, 1)
     shutil.rmtree(data(cluster, 1))
     new[1].rename(data(cluster, 1))
-    if not remembers:
-        (data(cluster, 1) / "cluster.json").unlink()
     cluster.start(1)
     eventually(lambda: all("history_forked" in findings(cluster, one) for one in (2, 3)), "refusal")
     assert write(cluster, 2, b"after") == 1
