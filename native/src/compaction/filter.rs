@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::entry::{COMMIT, Decode, Entry, Malformed};
+use super::entry::{ABORT, COMMIT, Decode, Entry, Malformed};
 use super::key_map::KeyMap;
 use super::transactions::{Outcome, Transactions};
 use crate::wire::records::Record;
@@ -16,6 +16,7 @@ pub struct Rules {
     pub delete_retention_ms: i64,
     pub start_offset: i64,
     pub held_by_all: i64,
+    pub removes_aborts: bool,
 }
 
 impl Rules {
@@ -50,8 +51,10 @@ enum Verdict {
 pub struct Filter {
     pub records_removed: u64,
     pub tombstones_removed: u64,
-    /// The end of the last batch that has lost a tombstone or a commit marker, or 0.
+    /// The end of the last batch that has lost a tombstone or a marker, or 0.
     pub purged_to: i64,
+    /// The earliest delete horizon of the remaining tombstones that a cleaning can remove.
+    pub next_purge_ms: i64,
     rules: Rules,
     tombstones_stay: bool,
     /// The producers whose current transaction still has a batch in the log.
@@ -68,6 +71,7 @@ impl Filter {
             records_removed: 0,
             tombstones_removed: 0,
             purged_to: 0,
+            next_purge_ms: i64::MAX,
             rules,
             tombstones_stay: false,
             remaining: HashSet::new(),
@@ -111,8 +115,18 @@ impl Filter {
         (output, std::mem::take(&mut self.has_changed))
     }
 
+    /// Keeps all further tombstones and markers.
+    pub fn stop_purging(&mut self) {
+        self.rules.held_by_all = 0;
+    }
+
     fn judge_marker(&mut self, entry: &Entry, decode: Decode) -> Result<Verdict, Malformed> {
-        if self.remaining.remove(&entry.producer_id) || !entry.is_marker(COMMIT, decode) {
+        if self.remaining.remove(&entry.producer_id) {
+            return Ok(Verdict::Keep);
+        }
+        let is_removable = entry.is_marker(COMMIT, decode)
+            || (self.rules.removes_aborts && entry.is_marker(ABORT, decode));
+        if !is_removable {
             return Ok(Verdict::Keep);
         }
         if self.rules.is_past_horizon(entry) {
@@ -171,7 +185,12 @@ impl Filter {
             }
         }
         self.records_removed += (records.len() - kept.len()) as u64;
-        match self.rules.find_new_horizon(entry, &kept) {
+        let new_horizon = self.rules.find_new_horizon(entry, &kept);
+        if !self.tombstones_stay && kept.iter().any(|record| !record.has_value) {
+            let horizon = new_horizon.or(entry.find_delete_horizon());
+            self.next_purge_ms = self.next_purge_ms.min(horizon.unwrap_or(i64::MAX));
+        }
+        match new_horizon {
             _ if kept.is_empty() => Ok(Verdict::Empty),
             None if kept.len() == records.len() => Ok(Verdict::Keep),
             horizon => entry.rebuild(&kept, horizon).map(Verdict::Replace),

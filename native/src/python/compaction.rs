@@ -17,6 +17,7 @@ struct Rules {
     delete_retention_ms: i64,
     start_offset: i64,
     held_by_all: i64,
+    removes_aborts: bool,
 }
 
 #[pyclass]
@@ -40,6 +41,7 @@ impl Compactor {
             delete_retention_ms: rules.delete_retention_ms,
             start_offset: rules.start_offset,
             held_by_all: rules.held_by_all,
+            removes_aborts: rules.removes_aborts,
         };
         let core = compaction::Compactor::new(rules, clean_to, map_keys, max_producers);
         Self { core, decode }
@@ -65,6 +67,10 @@ impl Compactor {
     fn end_segment(&mut self, py: Python) -> (Py<PyBytes>, bool) {
         let (output, has_changed) = self.core.filter.end_segment();
         (copy(py, &output), has_changed)
+    }
+
+    fn stop_purging(&mut self) {
+        self.core.filter.stop_purging();
     }
 
     /// Frees the key map, which takes too long for a thread that holds the interpreter lock.
@@ -93,6 +99,11 @@ impl Compactor {
     #[getter]
     fn purged_to(&self) -> i64 {
         self.core.filter.purged_to
+    }
+
+    #[getter]
+    fn next_purge_ms(&self) -> i64 {
+        self.core.filter.next_purge_ms
     }
 
     #[getter]

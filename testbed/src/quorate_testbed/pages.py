@@ -48,6 +48,7 @@ ON_THEIR_OWN = {
     "tiered-storage": "tests/broker/cli/test_topic_storage.py",
     "balancing": "tests/broker/cli/test_with_brokers.py",
     "command-line": "tests/broker/cli/test_with_brokers.py",
+    "erase-data": "tests/broker/processes/test_erasure.py",
     "containers": "tests/packages/test_containers.py",
     "swap-the-image": "tests/packages/test_containers.py",
     "replace-redpanda": "tests/broker/processes/test_replace_redpanda.py",

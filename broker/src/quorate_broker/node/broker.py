@@ -183,6 +183,7 @@ class Broker:
             resources.environment.random,
             self.parts.settings.log_direct_io_enable,
         )
+        self._log_maintenance.leftovers.renew_journal = group_commit.renew_files
         storage = Storage(self.disk_space, resources.ballast, resources.timer, group_commit)
         self.data_path = DataPath(self.parts, self.context, storage, environment)
         self._replicas.manager.lending = self.data_path

@@ -270,7 +270,8 @@ class NodeView:
         return [route for feature in self._features for route in feature.routes()]
 
     def feature_metrics(self) -> list[Iterable[Metric]]:
-        return [feature.metrics() for feature in self._features]
+        own = () if self._parts is None else self._parts.compaction.list_metrics()
+        return [own, *(feature.metrics() for feature in self._features)]
 
     # -- waiting for change
 

@@ -13,6 +13,7 @@ from quorate_broker.runtime.feature_ports import BackupHolds, Store
 from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.compaction_report import CompactionReport
 from quorate_broker.runtime.storage.disk_forecast import DiskForecast
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.drop_report import DropReport
@@ -41,6 +42,7 @@ class BrokerComponents:
     produce_gate: RequestGate = field(default_factory=RequestGate)
     memory: MemoryBudget = field(default_factory=MemoryBudget)
     conditions: Conditions = field(default_factory=Conditions)
+    compaction: CompactionReport = field(default_factory=CompactionReport)
 
     @property
     def settings(self) -> config.Settings:

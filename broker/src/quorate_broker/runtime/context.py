@@ -178,6 +178,13 @@ class NodeContext:
     def remote_partition(self, topic_id: uuid.UUID, index: int) -> RemotePartition:
         return self._parts.store.remote_partition(topic_id, index)
 
+    def list_compacted_ms(self, topic: Topic) -> dict[int, int]:
+        known = self._parts.compaction.compacted_ms
+        times_ms = (
+            (one.index, known.get(group_name(topic.id, one.index))) for one in topic.partitions
+        )
+        return {index: wall_ms for index, wall_ms in times_ms if wall_ms}
+
     def leaders_of(self, topic: Topic) -> list[Leadership]:
         return self._parts.leaders.get_all(topic.groups)
 

@@ -68,7 +68,7 @@ def compact(data: bytes, rules: Rules, keys: int, is_native: bool) -> tuple[byte
     one.end_survey()
     output, (rest, has_changed) = one.rewrite(memoryview(data)), one.end_segment()
     state = one.end_offset, one.is_map_full, one.transactions, one.removed, one.purged_to
-    return output + rest, (mapped, has_changed, state)
+    return output + rest, (mapped, has_changed, state, one.next_purge_ms)
 
 
 def decompressed(data: bytes) -> list[object]:
@@ -88,7 +88,9 @@ def test_both_compactors_give_the_same_batches():
         source = random.Random(seed)
         data, keys = make_log(source), source.choice([3, 1_000, 1_000])
         for wall_ms in (2_000, 9_000):
-            rules = Rules(wall_ms, 500, source.choice([0, 5]), source.choice([30, 1_000]))
+            rules = Rules(
+                wall_ms, 500, source.choice([0, 5]), source.choice([30, 1_000]), seed % 4 > 0
+            )
             expected, state = compact(data, rules, keys, is_native=False)
             data, native_state = compact(data, rules, keys, is_native=True)
             assert (decompressed(data), native_state) == (decompressed(expected), state), seed

@@ -34,6 +34,7 @@ from quorate_broker.interfaces.admin.view import (
     TlsPort,
     TransactionReport,
 )
+from quorate_broker.runtime.storage.compaction_report import CompactionReport
 from quorate_broker.shared.long_passes import PassReport
 from quorate_broker.shared.tcp.reloading import LoadedFile
 
@@ -60,6 +61,7 @@ GROUPS = ConsumerGroupCounters(
     rebalances={Reason.POLL_TIMEOUT: 3},
 )
 FEATURES = [
+    CompactionReport().list_metrics(),
     list(backup_metrics.collect(BackupReport(1, 1))),
     list(
         balancing_metrics.collect(BalancerCounters([("t", 5, 7)], [Rate("t", 0, 1, 2, 1)], {}, {}))

@@ -20,7 +20,7 @@ from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
-from quorate_broker.runtime.storage.log_maintenance import LogMaintenance, compaction
+from quorate_broker.runtime.storage.log_maintenance import LogMaintenance, compaction, retention
 from quorate_broker.runtime.storage.log_maintenance.compaction import ByteRateLimit
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
@@ -431,26 +431,95 @@ def test_a_log_whose_compaction_failed_is_skipped_until_it_has_changed(
     run(test)
 
 
-def test_group_offsets_are_compacted_on_a_full_disk_if_there_is_enough_space_for_that() -> None:
-    """Group commits may use the reserve, and would exhaust it."""
+@pytest.mark.parametrize("is_internal", [True, False])
+def test_a_log_is_compacted_on_a_full_disk_if_its_remaining_records_fit(is_internal: bool) -> None:
+    """Group commits may use the reserve and would exhaust it, so they get all free space."""
 
     async def test(single: SingleNode, keeping: LogMaintenance) -> None:
-        settings = {"segment_bytes": SEGMENT, "min_cleanable_dirty_ratio": "0"}
-        topic, partition = await single.topic("t", cleanup_policy="compact", **settings)
-        await fill(partition, 20)
+        topic, partition = await single.topic("t", cleanup_policy="compact")
+        for key in (b"a", b"b", b"a", b"b"):
+            await produce(partition, (key, bytes(50_000)))
+        partition.feed(partition.replica.roll)
         await checkpoint(single, partition)
-        commits = dataclasses.replace(topic, internal=True)
-        used = single.disk.capacity - single.disk.free_bytes("/")
-        single.disk.capacity = used + partition.state.size_bytes // 2
+        await single.until(lambda: partition.replica.log.segments[0].sealed)
+        task = keeping.internal_compaction if is_internal else keeping.compaction
+        used, report = single.disk.capacity - single.disk.free_bytes("/"), single.parts.compaction
+        single.disk.capacity = used + (80_000 if is_internal else 160_000)
         await single.until(lambda: single.disk_space.is_short)
-        assert not await keeping.compaction.clean(commits, partition)
-        single.disk.capacity = used + 2 * partition.state.size_bytes
+        assert not await task.clean(topic, partition)
+        assert task.find_obstacle(partition) == compaction.NO_SPACE
+        read_bytes = report.io_bytes
+        assert not await task.clean(topic, partition)
+        assert (report.io_bytes, report.failures) == (read_bytes, 1)
+        single.disk.capacity = used + (120_000 if is_internal else 240_000)
         await single.disk_space.measure()
         assert single.disk_space.is_short
-        assert not await keeping.compaction.clean(topic, partition)
-        assert await keeping.compaction.clean(commits, partition)
+        assert await task.clean(topic, partition)
+        assert (report.removed_records, task.find_obstacle(partition)) == (2, None)
 
     run(test, f"storage.min.free.bytes={1 << 20}")
+
+
+@pytest.mark.parametrize("policy", ["refuse", "drop-oldest"])
+def test_temporary_files_cause_no_deletion_and_no_refused_write(policy: str) -> None:
+    async def test(single: SingleNode, keeping: LogMaintenance) -> None:
+        _, orders = await single.topic("orders", segment_bytes=SEGMENT)
+        await fill(orders, 20)
+        topic, table = await single.topic("t", cleanup_policy="compact")
+        for number in range(12):
+            await produce(table, (b"%d" % (number % 10), bytes(200_000)))
+        table.feed(table.replica.roll)
+        await checkpoint(single, table)
+        await single.until(lambda: table.replica.log.segments[0].sealed)
+        single.disk.capacity += 2_700_000 - single.disk.free_bytes("/")
+        single.workers.held = held = []
+        cleaning = asyncio.ensure_future(keeping.compaction.clean(topic, table))
+        await single.until(lambda: held)
+        with mock.patch.object(keeping.compaction, "_is_pinned", return_value=True):
+            held.pop()()  # a backup delays the swap
+            await virtual_time.advance(10)
+            assert single.disk.free_bytes("/") < single.disk_space.reserve_bytes
+            await fill(orders, 2)
+            assert (orders.state.start_offset, single.disk_space.is_scarce) == (0, False)
+            await produce(orders, (None, bytes(300_000)))
+            assert not await cleaning, "the files make way for records"
+        assert single.disk.free_bytes("/") > 2_000_000
+        assert orders.state.start_offset == 0
+
+    with mock.patch.object(retention, "MIN_SEGMENT_BYTES", 1 << 30):
+        run(test, f"storage.min.free.bytes={1 << 20}", f"storage.full.policy={policy}")
+
+
+def test_no_fetch_lists_an_abort_whose_marker_is_gone() -> None:
+    """A consumer would skip the producer's next transaction."""
+    disk = SimDisk(random.Random(1))
+
+    def check(partition: Partition) -> None:
+        found = (header for _, header, _ in partition.replica.log.walk(0, 1_000))
+        assert [one.base_offset for one in found if one.is_control and one.count] == [5]
+        assert partition.state.aborted_transactions(0, 7) == []
+        assert partition.state.list_aborted_since(0, 10) == []
+
+    async def test(single: SingleNode, keeping: LogMaintenance) -> None:
+        topic, partition = await single.topic(
+            "t", cleanup_policy="compact", delete_retention_ms="0", max_compaction_lag_ms="9999999"
+        )
+        for _ in range(3):
+            await write_aborted(partition, ProducerIdAndEpoch(7, 0), b"aborted")
+        await produce(partition, (b"k", None))
+        partition.feed(partition.replica.roll)
+        await checkpoint(single, partition)
+        await single.until(lambda: partition.replica.log.segments[0].sealed)
+        assert len(partition.state.aborted_transactions(0, 7)) == 3
+        for _ in range(2):
+            assert await keeping.compaction.clean(topic, partition)
+        check(partition)
+
+    async def again(single: SingleNode, keeping: LogMaintenance) -> None:
+        check(await opened(single, "t"))
+
+    run(test, disk=disk)
+    run(again, disk=disk)
 
 
 @pytest.mark.parametrize("what", ["deleted", "fenced"])

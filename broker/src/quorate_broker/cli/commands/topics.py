@@ -5,6 +5,7 @@ Only the sizes in the list and a change of the replication factor need permissio
 
 from __future__ import annotations
 
+import datetime
 import fnmatch
 import json
 import time
@@ -25,7 +26,10 @@ from quorate_broker.core.wire.messages import (
     describe_log_dirs,
 )
 from quorate_broker.core.wire.messages import incremental_alter_configs as alter_configs
-from quorate_broker.core.wire.messages.metadata import MetadataResponseTopic
+from quorate_broker.core.wire.messages.metadata import (
+    MetadataResponsePartition,
+    MetadataResponseTopic,
+)
 from quorate_broker.shared.errors import ErrorCode
 from quorate_broker.shared.text import counted
 
@@ -90,7 +94,7 @@ def describe(session: Session, chosen: Namespace) -> None:
     led = [one.partition_index for one in partitions if one.leader_id >= 0]
     starts = offsets.look_up(kafka, name, led, offsets.EARLIEST)
     ends = offsets.look_up(kafka, name, led, offsets.LATEST)
-    rows = [
+    rows: list[Json] = [
         {
             "partition": one.partition_index,
             "leader": one.leader_id if one.leader_id >= 0 else None,
@@ -102,14 +106,46 @@ def describe(session: Session, chosen: Namespace) -> None:
         }
         for one in partitions
     ]
-    settings = read_settings(kafka, name, chosen.all_settings)
+    every = read_settings(kafka, name, everything=True)
+    settings = every and [one for one in every if chosen.all_settings or one["source"] == "topic"]
+    shown = rows
+    if any(one["setting"] == "cleanup.policy" and "compact" in one["value"] for one in every or ()):
+        times = list(zip(rows, _read_compacted_ms(kafka, name, partitions), strict=True))
+        shown = [row | {"compacted_until": _format_time(at)} for row, at in times]
+        rows = [row | {"compacted_until_ms": at} for row, at in times]
     below = ["Reading the settings requires the permission describe-configs on the topic."]
     if settings is not None:
         below = output.table(settings, "The topic overrides no settings (see --all-settings).")
     mirror = None if settings is None else _read_mirror(kafka, name)
     above = [_MIRRORED.format(**mirror), ""] if mirror else []
     result = {"name": name, "partitions": rows, "settings": settings, "mirror": mirror}
-    output.show(chosen, result, [*above, *output.table(rows), "", *below])
+    output.show(chosen, result, [*above, *output.table(shown), "", *below])
+
+
+def _read_compacted_ms(
+    kafka: Kafka, name: str, partitions: Sequence[MetadataResponsePartition]
+) -> list[int | None]:
+    """Return the time up to which all replicas of each partition are compacted, or None if a
+    replica does not report its time."""
+    key = describe_configs.COMPACTED_KEY
+    request = describe_configs.ask_for(describe_configs.TOPIC, name, keys=[key])
+    brokers = {node_id for one in partitions for node_id in one.replica_nodes}
+    known = {
+        node_id: json.loads("".join(one.value for one in result.configs if one.name == key) or "{}")
+        for node_id, response in kafka.ask_each([(one, request) for one in brokers], 4)
+        for result in response.results
+    }
+    times_ms = (
+        [known.get(node_id, {}).get(str(one.partition_index)) for node_id in one.replica_nodes]
+        for one in partitions
+    )
+    return [None if None in some else min(some, default=None) for some in times_ms]
+
+
+def _format_time(wall_ms: int | None) -> str:
+    if wall_ms is None:
+        return "unknown"
+    return f"{datetime.datetime.fromtimestamp(wall_ms // 1000, datetime.UTC):%Y-%m-%dT%H:%M:%SZ}"
 
 
 def _read_mirror(kafka: Kafka, name: str) -> Json | None:

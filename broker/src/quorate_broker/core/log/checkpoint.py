@@ -82,6 +82,7 @@ class Checkpoint(msgspec.Struct, frozen=True):
     remote: RemoteLog | msgspec.UnsetType = msgspec.UNSET
     remotes: tuple[tuple[int, RemoteLog], ...] | msgspec.UnsetType = msgspec.UNSET
     purge_mark: tuple[int, int] | msgspec.UnsetType = msgspec.UNSET  # only in compacted logs
+    next_purge_ms: int | msgspec.UnsetType = msgspec.UNSET  # only in compacted logs
 
 
 _decoder = msgspec.msgpack.Decoder(Checkpoint)
@@ -112,6 +113,7 @@ def from_layout(layout: Layout, extra_index: int, extra: bytes) -> Checkpoint:
         remote=msgspec.UNSET if layout.control.remote == UNUSED else layout.control.remote,
         remotes=layout.control.remotes or msgspec.UNSET,
         purge_mark=layout.purge_mark if layout.clean_to or layout.purge_mark[0] else msgspec.UNSET,
+        next_purge_ms=layout.next_purge_ms or msgspec.UNSET,
     )
 
 
@@ -176,6 +178,7 @@ def _to_layout(checkpoint: Checkpoint, index_interval: int) -> Layout:
     layout.recovering, layout.pair = checkpoint.recovering, checkpoint.pair
     layout.suspicion = checkpoint.suspicion or None
     layout.clean_to = checkpoint.clean_to
+    layout.next_purge_ms = checkpoint.next_purge_ms or 0
     # Older versions store no mark, and may have removed any tombstone in the compacted part.
     layout.purge_mark = checkpoint.purge_mark or (checkpoint.clean_to, checkpoint.clean_to)
     layout.segments = [

@@ -363,6 +363,8 @@ class Log(LogView):
             also = [old.base_offset for old in new.replaces[1:]]
             self._flusher.schedule_swap(segment, checkpoints.Swap(new.base_offset, also))
         self._layout.clean_to = max(self._layout.clean_to, cleaned.clean_to)
+        if cleaned.next_purge_ms is not None:
+            self._layout.next_purge_ms = cleaned.next_purge_ms
         # A mark beyond the log's end belongs to the leader from which the log is being copied.
         if cleaned.purged_to and (before := self.purge_mark[0]) <= self.next_offset:
             self.set_purge_mark((max(before, cleaned.purged_to), self.clean_to))

@@ -201,6 +201,11 @@ class LogView:
         """The offset up to which the log has been compacted, or 0."""
         return self._layout.clean_to
 
+    @property
+    def next_purge_ms(self) -> int:
+        """When the first tombstone below `clean_to` expires, or 0 if that is unknown."""
+        return self._layout.next_purge_ms
+
     def prefix(self) -> Prefix:
         """Summarize the deleted entries before `first_index`, for a follower's `Log.reset`."""
         return self._layout.prefix()

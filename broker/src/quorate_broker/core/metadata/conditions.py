@@ -22,6 +22,7 @@ MAX_NAMED = 32
 class Trouble(enum.StrEnum):
     """The kinds of conditions. Each value is also the kind of a finding in the Admin API."""
 
+    COMPACTION_OVERDUE = "compaction_overdue"
     REPLICA_OFFLINE = "replica_offline"
     OTHER_CLUSTER = "other_cluster"
     CALLED_BY_OTHER_CLUSTER = "called_by_other_cluster"

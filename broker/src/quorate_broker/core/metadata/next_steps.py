@@ -47,6 +47,7 @@ class Remedy(enum.StrEnum):
     CANCEL_MOVES = "cancel_moves"
     RAISE_THROTTLE = "raise_throttle"
     ENABLE_BALANCER = "enable_balancer"
+    HELP_COMPACTION = "help_compaction"
     CHECK_STORE = "check_store"
     TAKE_STORE = "take_store"
     READ_LOG = "read_log"

@@ -120,12 +120,17 @@ class ReplicaState:
     def aborted_transactions(self, begin: int, end: int) -> list[AbortedTransaction]:
         """The aborted transactions that have records from offset `begin` up to, but excluding,
         `end`. `end` must not exceed the last stable offset."""
-        return self._derived.transactions.aborted(begin, end)
+        return self._derived.transactions.aborted(self._skip_purged(begin), end)
 
     def list_aborted_since(self, offset: int, most: int) -> list[AbortedTransaction] | None:
         """The aborted transactions whose marker is at or after `offset`, or None if there are more
         than `most`."""
-        return self._derived.transactions.list_aborted_since(offset, most)
+        return self._derived.transactions.list_aborted_since(self._skip_purged(offset), most)
+
+    def _skip_purged(self, offset: int) -> int:
+        """An abort below the purge mark has no records left, and perhaps no marker. A consumer that
+        was told of it would skip its producer's next transaction."""
+        return max(offset, self._log.purge_mark[0])
 
     def has_begun_transaction(self, producer: ProducerIdAndEpoch) -> bool:
         """Whether this producer id and epoch have an open transaction on this partition."""

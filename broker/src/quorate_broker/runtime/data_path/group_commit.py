@@ -88,6 +88,19 @@ class GroupCommit:
         if self._job is not None and self._job.done() and self.journal.has_full_file:
             self._submit(self.journal.reuse_full_files)
 
+    async def renew_files(self, is_urgent: bool) -> bool:
+        """Replace the files if they may hold records of a deleted segment, and return whether they
+        did. With `is_urgent`, entries that a log has truncated count too."""
+        while self._job is not None and not self._job.done():
+            await asyncio.wait([self._job])
+        journal = self.journal
+        if not (journal.has_deleted or journal.is_paused or (is_urgent and journal.has_released)):
+            return False
+        await asyncio.wait([self._submit(journal.renew_files)])
+        if journal.is_paused:
+            log.warning("The append journal is not used until the disk has room for it again")
+        return True
+
     async def stop(self) -> None:
         """Stop the journal. Call this before the logs close. Otherwise each log would have to write
         one more record to the journal, to cancel its earlier records there."""

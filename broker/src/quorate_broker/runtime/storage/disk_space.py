@@ -27,6 +27,9 @@ With `storage.full.policy=drop-oldest`, produce requests are delayed before the 
 (`kafka.request_gate`). While less than twice the reserve is free, the requests wait for
 `space_reclaimer` to delete old records. The requests stop waiting after 10 seconds, or if there is
 nothing to delete. The broker then accepts them as long as the reserve is still free.
+
+The temporary files of compaction count as free space, so they never cause a deletion or a rejected
+record. In return, compaction gives them up when the space is needed (`TemporarySpace`).
 """
 
 from __future__ import annotations
@@ -95,6 +98,8 @@ class DiskSpaceMonitor:
         self.usable_bytes = 0
         """The used and the free space together. `df` bases its percentage on this size."""
         self.free_bytes = 0
+        """The free space, including the space of temporary files."""
+        self.temporary: list[TemporarySpace] = []
         self.is_measured = False
         self.review_copies: Callable[[Partition | None], None] = lambda only: None
         """Called with a replica that has found its leader, and with None after a measurement."""
@@ -149,6 +154,10 @@ class DiskSpaceMonitor:
     def reserve_bytes(self) -> int:
         wanted = self._dynamic_config.current.storage_min_free_bytes
         return max(reserve.choose(wanted, self.total_bytes), self._least_bytes)
+
+    @property
+    def temporary_bytes(self) -> int:
+        return sum(one.size for one in self.temporary)
 
     def has_less(self, reserves: float, more_bytes: int = 0) -> bool:
         """Whether less than so many reserves are free, after `more_bytes` have been written."""
@@ -223,7 +232,8 @@ class DiskSpaceMonitor:
         free, reserved = self.free_bytes, self.reserve_bytes
         # The steps get shorter near the point of deletion, so that copies stop before it.
         near_bytes = max((free - reserve.SCARCE * reserved) // 2, reserved // 8)
-        next_look = max(MIN_CHECK_BYTES, min((free - reserved) // 4, near_bytes))
+        unused_bytes = free - max(reserved, self.temporary_bytes)
+        next_look = max(MIN_CHECK_BYTES, min(unused_bytes // 4, near_bytes))
         self._expected_bytes = self.free_bytes - next_look
         self._disk.report_after(next_look)
         with contextlib.suppress(TimeoutError):
@@ -267,7 +277,8 @@ class DiskSpaceMonitor:
         self.is_whole = self._disk.refill()
         total = self._disk.total_bytes(path)
         self.total_bytes = 0 if total >= UNLIMITED_BYTES else total
-        self.free_bytes = self._disk.free_bytes(path)
+        before = self.temporary_bytes  # other threads are writing and deleting these files
+        self.free_bytes = self._disk.free_bytes(path) + max(before, self.temporary_bytes)
         self.usable_bytes = max(0, self.total_bytes - self._disk.withheld_bytes(path))
 
     async def wait_until_scarce(self) -> None:
@@ -289,6 +300,32 @@ class DiskSpaceMonitor:
         async with self._measured:
             await self._measured.wait()  # ignore measurements from before the disk was found full
             await self._measured.wait_for(is_back)
+
+
+class TemporarySpace:
+    """The space for the files of one compaction task. Implements `cleaner_output.Space`.
+
+    The files leave half of the reserve free. Once less than the reserve is free, they leave half of
+    what is free, because compaction may be the only way to get space back.
+    """
+
+    def __init__(self, monitor: DiskSpaceMonitor, may_take_all: bool) -> None:
+        self.size = 0
+        self._monitor, self._may_take_all = monitor, may_take_all
+        monitor.temporary.append(self)
+
+    @property
+    def left_bytes(self) -> int:
+        monitor = self._monitor
+        kept = 0 if self._may_take_all else min(monitor.reserve_bytes, monitor.free_bytes) // 2
+        return monitor.free_bytes - kept - monitor.temporary_bytes
+
+    def add(self, size: int) -> None:
+        self.size += size
+
+    def release(self) -> None:
+        """Call it when the files have replaced the old segments, or are deleted."""
+        self.size = 0
 
 
 class _Report:

@@ -416,6 +416,9 @@ class StubNode:
     def remote_partition(self, topic_id: uuid.UUID, index: int) -> NoReturn:
         raise AssertionError("all records of this node are local")
 
+    def list_compacted_ms(self, topic: Topic) -> dict[int, int]:
+        return {}
+
     def leaders_of(self, topic: Topic) -> list[Leadership]:
         return [self.leader(topic.id, one.index) for one in topic.partitions]
 

@@ -212,13 +212,15 @@ def consume(partition: Partition) -> list[bytes | None]:
 
 
 @contextlib.asynccontextmanager
-async def running_node(disk: SimDisk, *overrides: str) -> AsyncIterator[SingleNode]:
+async def running_node(
+    disk: SimDisk, *overrides: str, timeout_s: float = 20
+) -> AsyncIterator[SingleNode]:
     """A node that is ready; it is stopped at the end of the block."""
     single = SingleNode(disk, *overrides)
     async with asyncio.TaskGroup() as tasks:
         running = tasks.create_task(single.node.run())
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(timeout_s):
                 await single.until(lambda: single.node.serving or running.done())
                 yield single
         finally:

@@ -78,7 +78,7 @@ class JournalModel:
                 self._append(journal, writer if chance < 0.55 else None, path)
             elif chance < 0.8:
                 with contextlib.suppress(OSError):
-                    journal.reuse_full_files()
+                    (journal.reuse_full_files if chance < 0.77 else journal.renew_files)()
             else:
                 dice.choice((self._truncate, self._delete, self._replace))(journal, path)
             self._changing = None

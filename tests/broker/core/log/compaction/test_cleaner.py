@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import random
-from collections.abc import Sequence
-from typing import Any
+import dataclasses
 
 import msgspec
 import pytest
@@ -12,109 +10,19 @@ import pytest
 from quorate_broker.core.log.compaction import cleaner, cleaner_filter
 from quorate_broker.core.log.compaction.cleaner import CleanerPolicy
 from quorate_broker.core.log.errors import CorruptLogError
-from quorate_broker.core.log.log import Log, LogSettings
 from quorate_broker.core.log.recovery.scrub import Scrub
 from quorate_broker.core.wire import batch, compacted, compression
-from quorate_broker.core.wire.batch import BatchHeader, Record
-from quorate_testkit.broker.fakes.simdisk import SimDisk
-
-PATH = "/data/g"
-EVERYTHING = 1 << 62
-ALWAYS = CleanerPolicy(min_cleanable_dirty_ratio=0.0, delete_retention_ms=1_000)
-DAY = 86_400_000
-ABORT, COMMIT = b"\0\0\0\0", b"\0\0\0\1"
-
-
-class Bench:
-    """A log of keys and values; `seal` begins a new segment: the one before may be cleaned."""
-
-    def __init__(self, segment_bytes: int = 100_000, cache_bytes: int = 0) -> None:
-        self.disk = SimDisk(random.Random(1))
-        self.settings = LogSettings(segment_bytes, 200, 500, cache_bytes)
-        self.log = Log.open(self.disk, PATH, self.settings, 0, founding=b"")
-        self.term = 1
-
-    def put(self, *pairs: tuple[str | None, str | None], time: int = 1_000, **fields: Any) -> int:
-        """One batch; its base offset."""
-        records = [Record(_bytes(key), _bytes(value)) for key, value in pairs]
-        return self.append(batch.build(records, timestamp_ms=time, **fields))
-
-    def append(self, data: bytearray) -> int:
-        offset = self.log.next_offset
-        batch.stamp(data, offset, self.term)
-        self.log.append(data)
-        return offset
-
-    def end_transaction(self, producer: int, kind: bytes) -> int:
-        marker = Record(kind, b"\0\0\0\0\0\0")
-        attributes = batch.CONTROL | batch.TRANSACTIONAL
-        return self.append(
-            batch.build(
-                [marker],
-                timestamp_ms=1_000,
-                producer_id=producer,
-                producer_epoch=0,
-                attributes=attributes,
-            )
-        )
-
-    def sync(self) -> None:
-        while (job := self.log.take_job()) is not None:
-            job.run()
-            self.log.job_done(job)
-
-    def seal(self) -> None:
-        """Roll, as a segment that is full would, and checkpoint."""
-        segment_bytes, self.log.settings = self.log.settings, _tiny(self.settings)
-        self.log.append_internal(batch.InternalKind.TERM_START, self.term, b"", 1_000)
-        self.log.settings = segment_bytes
-        self.log.checkpoint(self.log.last_index, b"")
-        self.sync()
-
-    def clean(
-        self, policy: CleanerPolicy = ALWAYS, wall_ms: int = DAY, held: int = EVERYTHING
-    ) -> cleaner.CleanerResult | None:
-        cleaning = cleaner.plan(self.log, policy, wall_ms, EVERYTHING, held)
-        if cleaning is None:
-            return None
-        cleaned = cleaning.run()
-        assert cleaned is not None
-        self.log.swap(cleaned)
-        self.sync()
-        return cleaned
-
-    def reopen(self) -> None:
-        self.log.close()
-        self.log = Log.open(self.disk, PATH, self.settings, 0, founding=b"")
-        assert self.log.corrupt is None
-
-    def entries(self) -> list[tuple[int, BatchHeader, bytes]]:
-        return [
-            (i, header, bytes(data)) for i, header, data in self.log.walk(self.log.first_index, 500)
-        ]
-
-    def batches(self) -> list[BatchHeader]:
-        return [header for _, header, _ in self.entries() if not header.is_internal]
-
-    def records(self) -> list[tuple[int, str | None, str | None]]:
-        return [
-            (header.base_offset + record.offset_delta, _text(record.key), _text(record.value))
-            for _, header, data in self.entries()
-            if not header.is_control
-            for record in batch.records(data)
-        ]
-
-
-def _tiny(settings: LogSettings) -> LogSettings:
-    return LogSettings(1, settings.index_interval_bytes, settings.preallocate_bytes, 0)
-
-
-def _bytes(text: str | None) -> bytes | None:
-    return None if text is None else text.encode()
-
-
-def _text(data: bytes | None) -> str | None:
-    return None if data is None else data.decode()
+from quorate_broker.core.wire.batch import Record
+from quorate_testkit.broker.harnesses.keyed_log import (
+    ABORT,
+    ALWAYS,
+    COMMIT,
+    DAY,
+    EVERYTHING,
+    PATH,
+    Bench,
+    cleaned_files,
+)
 
 
 @pytest.fixture
@@ -502,9 +410,63 @@ def test_a_record_that_waited_too_long_is_cleaned_however_little_is_dirty(bench:
     bench.clean()
     bench.put(("k1", "v"), time=2_000)
     bench.seal()
-    policy = CleanerPolicy(max_compaction_lag_ms=500)
-    assert cleaner.plan(bench.log, policy, 2_500, EVERYTHING, 0) is None
-    assert cleaner.plan(bench.log, policy, 2_501, EVERYTHING, 0) is not None
+    assert cleaner.plan(bench.log, CleanerPolicy(), DAY, EVERYTHING, 0) is None
+    assert cleaner.plan(bench.log, CleanerPolicy(), DAY, EVERYTHING, 0, is_due=True) is not None
+
+
+def test_an_idle_log_with_a_deadline_is_cleaned_once_more_when_a_tombstone_expires(
+    bench: Bench,
+) -> None:
+    policy = CleanerPolicy(delete_retention_ms=1_000, max_compaction_lag_ms=500)
+    bench.put(("a", "1"), ("a", None), ("b", "1"))
+    bench.seal()
+    bench.clean(policy)
+    bench.reopen()
+    assert bench.clean(policy, DAY + 999) is None
+    assert bench.clean(ALWAYS, DAY + 1_000) is None, "without a deadline, it waits for new records"
+    assert bench.clean(policy, DAY + 1_000, held=1) is None, "a replica lacks the tombstone"
+    assert bench.clean(policy, DAY + 1_000) is not None
+    assert bench.records() == [(2, "b", "1")]
+    bench.reopen()
+    assert bench.clean(policy, 9 * DAY) is None
+
+
+@pytest.mark.parametrize(("kind", "kept"), [(COMMIT, (1, "a", "new")), (ABORT, (0, "a", "old"))])
+def test_a_transaction_that_ends_in_the_active_segment_stalls_nothing(
+    bench: Bench, kind: bytes, kept: tuple[int, str, str]
+) -> None:
+    producer = {"producer_id": 5, "producer_epoch": 0, "attributes": batch.TRANSACTIONAL}
+    bench.put(("a", "old"))
+    bench.put(("a", "new"), **producer)
+    bench.put(("b", "1"), ("b", "2"))
+    bench.seal()
+    marker = bench.end_transaction(5, kind)
+    bench.sync()
+    uncommitted = cleaner.plan(bench.log, ALWAYS, DAY, marker, 0)
+    assert uncommitted is not None
+    assert (cleaned := uncommitted.run()) is not None
+    assert cleaned.clean_to == 1, "a marker that may be truncated decides nothing"
+    bench.clean()
+    assert bench.records() == [kept, (3, "b", "2")]
+    assert bench.clean() is None
+
+
+@pytest.mark.parametrize("removes_aborts", [True, False])
+def test_the_marker_of_an_abort_goes_once_every_replica_has_it(
+    bench: Bench, removes_aborts: bool
+) -> None:
+    producer = {"producer_id": 5, "producer_epoch": 0, "attributes": batch.TRANSACTIONAL}
+    policy, markers = dataclasses.replace(ALWAYS, removes_aborts=removes_aborts), []
+    for _ in range(3):
+        bench.put(("a", "aborted"), **producer)
+        markers.append(bench.end_transaction(5, ABORT))
+    for wall_ms, held, gone in ((0, 99, 0), (999, 99, 0), (1_000, 2, 1), (1_000, 99, 2)):
+        bench.put(("c", "1"))
+        bench.seal()
+        bench.clean(policy, DAY + wall_ms, held)
+        left = [header.base_offset for header in bench.batches() if header.is_control]
+        assert left == markers[gone * removes_aborts :]
+    assert bench.log.purge_mark[0] == (markers[1] + 1) * removes_aborts
 
 
 def test_a_record_from_the_future_holds_up_no_cleaning(bench: Bench) -> None:
@@ -540,10 +502,6 @@ def test_the_active_segment_is_never_cleaned(bench: Bench) -> None:
     bench.log.checkpoint(bench.log.last_index, b"")
     bench.sync()
     assert cleaner.plan(bench.log, ALWAYS, DAY, EVERYTHING, 0) is None
-
-
-def cleaned_files(bench: Bench) -> Sequence[str]:
-    return [name for name in bench.disk.listdir(PATH) if name.endswith(".cleaned")]
 
 
 def test_a_stopped_cleaning_leaves_nothing_behind(bench: Bench) -> None:

@@ -33,6 +33,7 @@ EVENTS = (
     "tombstones removed",
     "markers removed",
     "ended early",
+    "skipped a segment",
     "took another step",
     "cut a gap",
     "failed",
@@ -63,6 +64,14 @@ class Model:
             assert record.key is not None
             values[record.key] = record.value
         return {key: value for key, value in values.items() if value is not None}
+
+
+@dataclass
+class Space:
+    left_bytes: int
+
+    def add(self, size: int) -> None:
+        self.left_bytes -= size
 
 
 class Replica:
@@ -223,13 +232,17 @@ class TwoReplicas:
         leads = source.random() < 0.6
         replica = self.leader if leads else self.follower
         log = replica.log
+        if source.random() < 0.3:  # as for a deadline
+            log.roll()
         log.checkpoint(log.last_index, b"")
         replica.sync()
         held = self.follower.log.next_offset if leads else 0
         keys, max_bytes = source.choice([1_000, 1_000, 4]), source.choice([1 << 30, 1 << 30, 500])
-        policy = CleanerPolicy(0.0, 1_000, map_keys=keys, max_bytes=max_bytes)
+        policy = CleanerPolicy(0.0, 1_000, 0, 1, map_keys=keys, max_bytes=max_bytes)
         below = min(self.model.open.values(), default=log.next_offset)
-        cleaning = cleaner.plan(log, policy, self.wall_ms, below, held)
+        cleaning = cleaner.plan(
+            log, policy, self.wall_ms, below, held, high_watermark=log.next_offset
+        )
         if cleaning is None:
             return
         self._run_step(replica, cleaning, below)
@@ -244,7 +257,8 @@ class TwoReplicas:
         cleaned, markers = None, _count_markers(log)
         try:
             replica.disk.cut_power_after = cut_in_run
-            cleaned = cleaning.run()
+            cleaned = cleaning.run(space=Space(source.choice([1 << 30] * 3 + [250])))
+            self.seen["skipped a segment"] += cleaning.missing_bytes > 0
             replica.disk.cut_power_after = cut_in_swap
             if cleaned is None:  # nothing that it could do
                 replica.disk.cut_power_after = None

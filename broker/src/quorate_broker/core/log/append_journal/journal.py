@@ -13,6 +13,9 @@ segment is truncated, renamed, replaced or deleted, this module therefore *relea
 cancels its records in the journal. To see these operations, `AppendJournal` wraps the broker's
 `Disk`.
 
+A released record stays readable in its file. Once its segment is deleted or compacted,
+`renew_files` therefore replaces the files with empty ones.
+
 After a failed sync, some records may exist only in the journal. The journal is then kept for the
 next start.
 """
@@ -28,7 +31,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from quorate_broker.core.log.append_journal import blocks, replay
-from quorate_broker.core.log.disk import Disk, Unsynced, close_quietly, find_syncfs_handle, reserve
+from quorate_broker.core.log.disk import (
+    FULL,
+    Disk,
+    Unsynced,
+    close_quietly,
+    find_syncfs_handle,
+    reserve,
+)
 from quorate_broker.core.log.disk_layers.layer import DiskLayer
 from quorate_broker.core.log.segments.files import opened
 
@@ -104,6 +114,7 @@ class AppendJournal(DiskLayer):
         self._failure: OSError | None = None
         self._writer: JournalWriter | None = None
         self._files: list[JournalFile] = []
+        self._paused: tuple[JournalWriter, JournalSettings] | None = None
         self._file_number = 0
         self._tokens = random.Random(0)
         self._files_lock = threading.Lock()
@@ -111,6 +122,10 @@ class AppendJournal(DiskLayer):
         self._segments: dict[str, set[str]] = {}
         """The paths of the segments that may have records in the journal, by their folder."""
         self._segments_lock = threading.Lock()
+        self._released: set[str] = set()
+        """The folders of the logs that have released records in the files."""
+        self.has_deleted = False
+        """Whether the files may hold records of a segment that was deleted or replaced."""
 
     @property
     def is_running(self) -> bool:
@@ -122,6 +137,14 @@ class AppendJournal(DiskLayer):
         writer = self._writer
         return writer is not None and writer.count_usable_journal_files() < FILES
 
+    @property
+    def is_paused(self) -> bool:
+        return self._paused is not None
+
+    @property
+    def has_released(self) -> bool:
+        return bool(self._released)
+
     # -- files; these methods block
 
     def start(self, writer: JournalWriter, settings: JournalSettings, seed: int) -> bool:
@@ -129,19 +152,45 @@ class AppendJournal(DiskLayer):
         with self._files_lock, self._fatal_errors():
             self._tokens.seed(seed)
             self.inner.mkdirs(self._folder)
-            for _ in range(FILES):
-                path, token = self._draw_name()
-                handle = self.inner.open(path, create=True)
-                self._files.append(JournalFile(path, handle, token, *settings))
-                if not reserve(self.inner, handle, 0, settings.file_bytes):
-                    self._remove_files()
-                    return False
-                self.inner.sync(handle)
-            self.inner.sync_dir(self._folder)
-            for file in self._files:
-                writer.add_journal_file(file)
-            self._writer = writer
-            return True
+            return self._create_files(writer, settings)
+
+    def _create_files(self, writer: JournalWriter, settings: JournalSettings) -> bool:
+        try:
+            has_room = all(self._create_file(settings) for _ in range(FILES))
+        except OSError as error:
+            if error.errno not in FULL:
+                raise
+            has_room = False
+        if not has_room:
+            self._remove_files()
+            self._writer = None
+            return False
+        self.inner.sync_dir(self._folder)
+        for file in self._files:
+            writer.add_journal_file(file)
+        self._writer = writer
+        return True
+
+    def _create_file(self, settings: JournalSettings) -> bool:
+        path, token = self._draw_name()
+        handle = self.inner.open(path, create=True)
+        self._files.append(JournalFile(path, handle, token, *settings))
+        if not reserve(self.inner, handle, 0, settings.file_bytes):
+            return False
+        self.inner.sync(handle)
+        return True
+
+    def renew_files(self) -> None:
+        """Syncs the segments, and replaces the files with empty ones. Meanwhile the writer syncs
+        each segment directly. If the disk has no room for the new files, the journal `is_paused`
+        until another call succeeds. Raises OSError."""
+        with self._files_lock, self._fatal_errors():
+            if (writer := self._writer) is not None:
+                old = self._files[0]
+                self._end_files(writer)
+                self._paused = writer, JournalSettings(old.size, old.alignment, old.is_direct)
+            if self._paused is not None and self._create_files(*self._paused):
+                self._paused = None
 
     def reuse_full_files(self) -> None:
         """Syncs the segments and returns the full files to the writer. Raises OSError."""
@@ -161,13 +210,19 @@ class AppendJournal(DiskLayer):
     def stop(self) -> None:
         """Syncs the segments and removes the journal. Raises OSError."""
         with self._files_lock, self._fatal_errors():
+            self._paused = None
             if self._writer is None:
                 return
-            self._writer.remove_journal_files()
-            if self._segments:
-                self._sync_segments()
-            self._remove_files()
+            self._end_files(self._writer)
             self._writer = None
+
+    def _end_files(self, writer: JournalWriter) -> None:
+        writer.remove_journal_files()
+        with self._segments_lock:
+            self._released, self.has_deleted = set(), False
+        if self._segments:
+            self._sync_segments()
+        self._remove_files()
 
     def _sync_segments(self) -> None:
         self.inner.sync_file_system(self._files[0].handle)
@@ -242,9 +297,18 @@ class AppendJournal(DiskLayer):
                 self._write_release(segment.removeprefix(self._groups))
             with self._segments_lock:
                 folder = posixpath.dirname(segment)
+                if self.is_running:
+                    self._released.add(folder)
                 self._segments[folder].discard(segment)
                 if not self._segments[folder]:
                     del self._segments[folder]
+
+    def _release_for_good(self, path: str) -> None:
+        """Like `_release`, for a segment or a folder that is about to lose its name."""
+        self._release(path)
+        with self._segments_lock:
+            folder = posixpath.dirname(path) if path.endswith(".log") else path
+            self.has_deleted |= folder in self._released
 
     def _sync_segment(self, path: str) -> None:
         self._raise_if_failed()
@@ -289,14 +353,14 @@ class AppendJournal(DiskLayer):
         self.inner.truncate(handle, size)
 
     def rename(self, source: str, target: str) -> None:
-        self._release(source)
-        self._release(target)
+        self._release_for_good(source)
+        self._release_for_good(target)
         self.inner.rename(source, target)
 
     def unlink(self, path: str) -> None:
-        self._release(path)
+        self._release_for_good(path)
         self.inner.unlink(path)
 
     def rmtree(self, path: str) -> None:
-        self._release(path)
+        self._release_for_good(path)
         self.inner.rmtree(path)

@@ -14,14 +14,17 @@ restart rebuilds the producer state from the batch headers after the checkpoint.
 A cleaning reads the log twice: once to find the newest record of each key, and once to rewrite it.
 If the key map fills up, the cleaning ends there, and the next one continues from that offset.
 
-Segments are rewritten in offset order, so a tombstone is never removed before the records that it
-deletes. A large log is rewritten in several *steps* with the same key map, which limits the extra
-disk space. The callback `spent` throttles a run: it receives the number of bytes read and written,
-and may sleep. Each replica cleans its own log, and followers replicate whatever the leader's log
-contains.
+If a transaction ends after the last segment that can be cleaned, the survey reads on to its marker.
 
-Where to read next: `cleaner_input` (reading), `compactor` (which records are removed),
-`cleaner_output` (writing), `cleaner_files` (the result, for the log).
+Segments are rewritten in offset order, so a tombstone is never removed before the records that it
+deletes. A log is rewritten in *steps* with the same key map, each of which fits into the free disk
+space. A segment whose remaining records do not fit is skipped, because later segments may free
+enough space for the next cleaning. The callback `spent` throttles a run: it receives the number of
+bytes read and written, and may sleep. Each replica cleans its own log, and followers replicate
+whatever the leader's log contains.
+
+Where to read next: `deadline` (when a log is due), `cleaner_input` (reading), `compactor` (which
+records are removed), `cleaner_output` (writing), `cleaner_files` (the result, for the log).
 
 Source: Kafka's LogCleaner and Cleaner.
 """
@@ -31,19 +34,20 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from quorate_broker.core.log.compaction import compactor as compactors
 from quorate_broker.core.log.compaction.cleaner_filter import Rules
 from quorate_broker.core.log.compaction.cleaner_input import Backlog, Input
-from quorate_broker.core.log.compaction.cleaner_output import Output
+from quorate_broker.core.log.compaction.cleaner_output import Output, Space
 from quorate_broker.core.log.compaction.compactor import Compactor
 from quorate_broker.core.log.disk import Disk
+from quorate_broker.core.log.errors import CorruptLogError
 from quorate_broker.core.log.log import Log
 from quorate_broker.core.log.segments.cleaner_files import CleanedSegment
 from quorate_broker.core.log.segments.cleaner_files import CleanerResult as CleanerResult
-from quorate_broker.core.log.segments.index import NO_TIME
 from quorate_broker.core.log.segments.layout import Segment
 from quorate_broker.core.log.segments.terms import TermTable
 
@@ -69,29 +73,88 @@ class CleanerPolicy:
     """The maximum number of bytes that one step writes, which also limits the extra disk space."""
     is_native: bool = False
     """Whether the native extension does the work for each batch and record."""
+    removes_aborts: bool = True
+    """Whether abort markers may be removed, which older brokers do not expect."""
+
+    @property
+    def has_deadline(self) -> bool:
+        return self.max_compaction_lag_ms < FOREVER_MS
+
+    @property
+    def wait_ms(self) -> int:
+        """The age at which a dirty record makes its log due. It is half of the time between the two
+        lags, so that the other half is left for the cleaning."""
+        return max(0, self.max_compaction_lag_ms - self.min_compaction_lag_ms) // 2
+
+
+class _AnySpace:
+    left_bytes = 1 << 62
+
+    def add(self, size: int) -> None:
+        pass
 
 
 class StoppedError(Exception):
     """`Cleaning.stop` was called."""
 
 
-def plan(
-    log: Log, policy: CleanerPolicy, wall_ms: int, clean_below: int, held_by_all: int
+def plan(  # noqa: PLR0913 - the last two arguments are optional
+    log: Log,
+    policy: CleanerPolicy,
+    wall_ms: int,
+    clean_below: int,
+    held_by_all: int,
+    *,
+    high_watermark: int = 0,
+    is_due: bool = False,
 ) -> Cleaning | None:
     """Returns a cleaning if one is worthwhile, or None. Runs on the event loop and reads no file.
 
-    `clean_below` is the last stable offset, below which all transactions have ended. `held_by_all`
-    is the offset up to which every replica has the log. Only tombstones below that offset may be
-    removed, so pass 0 if the offset is unknown.
+    `clean_below` is the last stable offset, below which all transactions have ended. Their markers
+    lie below `high_watermark`. `held_by_all` is the offset up to which every replica has the log.
+    Only tombstones below that offset may be removed, so pass 0 if the offset is unknown. With
+    `is_due`, any dirty segment is worth a cleaning (see `deadline`).
     """
     if log.corrupt is not None or log.failed is not None or log.swapping:
         return None
     region = _region(log, policy, wall_ms, clean_below)
-    if not region or not _is_worth_it(log, policy, wall_ms, region):
+    if not region:
         return None
     ends = [segment.base_offset for segment in log.segments[1 : len(region) + 1]]
-    rules = Rules(wall_ms, policy.delete_retention_ms, log.start_offset, held_by_all)
-    return Cleaning(log, policy, rules, list(zip(region, ends, strict=True)))
+    purges = ends[-1] >= log.clean_to and is_purge_due(log, policy, wall_ms, held_by_all)
+    dirty = (one for one, end in zip(region, ends, strict=True) if end > log.clean_to)
+    dirty_bytes, all_bytes = (sum(one.size for one in some) for some in (dirty, region))
+    is_dirty_enough = is_due or dirty_bytes >= policy.min_cleanable_dirty_ratio * all_bytes
+    if not (purges or (dirty_bytes and is_dirty_enough)):
+        return None
+    # A tombstone or a marker goes only after a complete cleaning has removed what it stands for.
+    purge_below = min(held_by_all, log.clean_to)
+    rules = Rules(
+        wall_ms, policy.delete_retention_ms, log.start_offset, purge_below, policy.removes_aborts
+    )
+    later = _list_committed(log, len(region), max(clean_below, high_watermark))
+    return Cleaning(log, policy, rules, _Work(list(zip(region, ends, strict=True)), later, purges))
+
+
+def is_purge_due(log: Log, policy: CleanerPolicy, wall_ms: int, held_by_all: int) -> bool:
+    """Whether a log with a deadline has an expired tombstone that a cleaning would remove."""
+    has_expired = policy.has_deadline and log.next_purge_ms <= wall_ms
+    return has_expired and log.start_offset < log.clean_to <= held_by_all
+
+
+def _list_committed(log: Log, first: int, high_watermark: int) -> list[tuple[Segment, int]]:
+    """Returns the segments from number `first` on, each with the size of a part of its file that
+    no truncation can change."""
+    found: list[tuple[Segment, int]] = []
+    for segment, following in itertools.pairwise((*log.segments[first:], None)):
+        assert segment is not None
+        size = min(segment.size, segment.written)
+        if (following.base_offset if following else log.next_offset) > high_watermark:
+            is_inside = high_watermark > segment.base_offset
+            cursor = log.find_cursor(high_watermark) if is_inside else None
+            return [*found, (segment, min(size, cursor.position if cursor else 0))]
+        found.append((segment, size))
+    return found
 
 
 def _region(log: Log, policy: CleanerPolicy, wall_ms: int, clean_below: int) -> list[Segment]:
@@ -111,23 +174,12 @@ def _region(log: Log, policy: CleanerPolicy, wall_ms: int, clean_below: int) -> 
     return region
 
 
-def _is_worth_it(log: Log, policy: CleanerPolicy, wall_ms: int, region: Sequence[Segment]) -> bool:
-    number = next(
-        (
-            number
-            for number in range(len(region))
-            if log.segments[number + 1].base_offset > log.clean_to
-        ),
-        None,
-    )
-    if number is None:
-        return False
-    dirty_bytes = sum(segment.size for segment in region[number:])
-    all_bytes = sum(segment.size for segment in region)
-    if dirty_bytes >= policy.min_cleanable_dirty_ratio * all_bytes:
-        return True
-    since = region[number].first_timestamp
-    return since != NO_TIME and wall_ms - since > policy.max_compaction_lag_ms
+class _Work(NamedTuple):
+    region: Group
+    later: list[tuple[Segment, int]]
+    """The segments after the region, each with its committed size. They are only surveyed."""
+    purges: bool
+    """Whether the region is rewritten even if none of it is dirty."""
 
 
 class Cleaning:
@@ -135,17 +187,16 @@ class Cleaning:
     Repeat that until the cleaning `is_finished`.
     """
 
-    def __init__(
-        self,
-        log: Log,
-        policy: CleanerPolicy,
-        rules: Rules,
-        region: Group,
-    ) -> None:
+    def __init__(self, log: Log, policy: CleanerPolicy, rules: Rules, work: _Work) -> None:
         self._log = log
         self._policy = policy
         self._rules = rules
-        self._region = region  # the segments that no earlier step has rewritten
+        self._region = work.region  # the segments that no earlier step has rewritten
+        self._later, self._purges = work.later, work.purges
+        self.end_offset = work.region[-1][1]
+        """The end of the last segment that may be rewritten."""
+        self.missing_bytes = 0
+        """The space that the smallest skipped segment needs, or 0 if none was skipped."""
         self._disk: Disk = log.disk
         self._path = log.path
         self._segment_bytes = log.settings.segment_bytes
@@ -155,7 +206,8 @@ class Cleaning:
         terms = TermTable(terms.base_index, terms.base_term, terms.ranges)
         self._input = Input(log.disk, log.path, terms, self._account)
         self._compactor: Compactor | None = None
-        self._groups: deque[Group] = deque()
+        self._purged_to = 0
+        self._space: Space = _AnySpace()
         self.is_finished = False
         self._stopped = False
         self._spent: Callable[[int], None] = _ignore
@@ -179,7 +231,9 @@ class Cleaning:
         known = set(map(id, self._log.segments))
         return all(id(segment) in known for segment, _ in self._region)
 
-    def run(self, spent: Callable[[int], None] | None = None) -> CleanerResult | None:
+    def run(
+        self, spent: Callable[[int], None] | None = None, space: Space | None = None
+    ) -> CleanerResult | None:
         """Write the cleaned files of the next step, and sync them. Blocking.
 
         Returns None if the cleaning was stopped or could make no progress.
@@ -189,6 +243,7 @@ class Cleaning:
         """
         assert not self.is_finished, "plan another cleaning"
         self._spent, self.is_finished = spent or _ignore, True
+        self._space = space or self._space
         try:
             return self._rewrite(self._compactor or self._survey())
         except StoppedError:
@@ -214,11 +269,9 @@ class Cleaning:
         compactor = self._compactor = compactors.create(
             self._rules, self._clean_to, policy.map_keys, policy.is_native
         )
-        chunks = (chunk for segment, _ in self._region for chunk in self._input.read(segment))
-        with contextlib.closing(chunks):
-            for extent, chunk in chunks:
+        with contextlib.closing(self._read_to_survey(backlog)) as chunks:
+            for chunk in chunks:
                 compactor.survey(chunk)
-                backlog.add(extent, chunk)
                 backlog.drain(compactor.map_keys)
                 has_progress = compactor.end_offset > self._clean_to
                 if compactor.is_map_full or (
@@ -226,73 +279,91 @@ class Cleaning:
                 ):
                     break
         compactor.end_survey()
-        groups = _group(self._region, self._segment_bytes)
-        self._groups = deque(it for it in groups if it[0][0].base_offset < compactor.end_offset)
+        self._region = [it for it in self._region if it[0].base_offset < compactor.end_offset]
         return compactor
 
+    def _read_to_survey(self, backlog: Backlog) -> Generator[memoryview, None, None]:
+        """Yields the region, and then later chunks while the backlog waits for a marker."""
+        for segment, _ in self._region:
+            for extent, chunk in self._input.read(segment, segment.size):
+                backlog.add(extent, chunk)
+                yield chunk
+        # The log may be changing these files. Without its marker, a transaction counts as open.
+        with contextlib.suppress(CorruptLogError, FileNotFoundError):
+            for segment, size in self._later:
+                if not backlog or not size:
+                    return
+                for _, chunk in self._input.read(segment, size):
+                    yield chunk
+                    if not backlog:
+                        return
+
     def _rewrite(self, compactor: Compactor) -> CleanerResult | None:
-        if compactor.end_offset == self._clean_to:
-            # An open transaction blocks the cleaning until the segment with its marker can be
-            # cleaned too.
-            return None
+        if compactor.end_offset == self._clean_to and not self._purges:
+            return None  # the first dirty batch belongs to a transaction without a marker
         done: list[CleanedSegment] = []
         outputs: list[Output] = []
-        groups, written, before = self._groups, 0, compactor.removed
+        written = records = tombstones = 0
+        rest = deque(self._region)
         try:
-            while groups and (not written or written + _size(groups[0]) <= self._policy.max_bytes):
-                group = groups.popleft()
-                output = Output(self._disk, self._path, [s for s, _ in group], self._account)
+            while group := self._take_group(rest, written):
+                segments, before = [segment for segment, _ in group], compactor.removed
+                output = Output(self._disk, self._path, segments, self._account, self._space)
                 outputs.append(output)
-                if self._fill(output, group, compactor):
+                if not self._fill(output, group, compactor):
+                    output.remove()
+                elif not output.fits:
+                    compactor.stop_purging()
+                    needed_bytes = output.needed_bytes
+                    self.missing_bytes = min(self.missing_bytes or needed_bytes, needed_bytes)
+                else:
                     done.append(output.finish(group[-1][1]))
                     written += output.size
-                else:
-                    output.remove()
+                    records += compactor.removed[0] - before[0]
+                    tombstones += compactor.removed[1] - before[1]
+                    if not self.missing_bytes:
+                        self._purged_to = compactor.purged_to
             if done:
                 self._disk.sync_dir(self._path)
         except BaseException:
             _remove(outputs)
             raise
-        if groups:
-            self._region, self.is_finished = list(itertools.chain(*groups)), False
-        records, tombstones = compactor.removed
+        if rest:
+            self._region, self.is_finished = list(rest), False
+        is_complete = self.is_finished and not self.missing_bytes
         return CleanerResult(
             segments=tuple(done),
-            clean_to=self._clean_to if groups else compactor.end_offset,
+            clean_to=compactor.end_offset if is_complete else self._clean_to,
             bytes_before=sum(old.size for new in done for old in new.replaces),
             bytes_after=written,
-            records_removed=records - before[0],
-            tombstones_removed=tombstones - before[1],
-            purged_to=compactor.purged_to,
+            records_removed=records,
+            tombstones_removed=tombstones,
+            purged_to=self._purged_to,
+            next_purge_ms=compactor.next_purge_ms if is_complete else None,
         )
+
+    def _take_group(self, rest: deque[tuple[Segment, int]], written: int) -> Group:
+        """Takes the next segments that fit into one segment and into the space, at their current
+        sizes. Returns none at the end of a step, which has written `written` bytes so far."""
+        left_bytes = self._space.left_bytes // 2  # other logs grow meanwhile
+        most_bytes = min(self._segment_bytes, left_bytes)
+        sizes = itertools.accumulate(segment.size for segment, _ in rest)
+        count = sum(1 for _ in itertools.takewhile(lambda size: size <= most_bytes, sizes))
+        group = list(itertools.islice(rest, max(1, count)))
+        size = sum(segment.size for segment, _ in group)
+        if written and size > min(self._policy.max_bytes - written, left_bytes):
+            return []
+        return [rest.popleft() for _ in group]
 
     def _fill(self, output: Output, group: Group, compactor: Compactor) -> bool:
         """Returns False if the new segment is an exact copy of a single old segment."""
         output.begin(self._index_interval)
         for segment, _ in group:
-            for _, chunk in self._input.read(segment):
+            for _, chunk in self._input.read(segment, segment.size):
                 output.write(compactor.rewrite(chunk))
         rest, has_changed = compactor.end_segment()
         output.write(rest)
         return has_changed or len(group) > 1
-
-
-def _group(region: Group, segment_bytes: int) -> list[Group]:
-    """Groups adjacent segments that fit into one segment at their current sizes."""
-    groups: list[Group] = []
-    size = 0
-    for part in region:
-        if groups and size + part[0].size <= segment_bytes:
-            groups[-1].append(part)
-            size += part[0].size
-        else:
-            groups.append([part])
-            size = part[0].size
-    return groups
-
-
-def _size(group: Group) -> int:
-    return sum(segment.size for segment, _ in group)
 
 
 def _remove(outputs: list[Output]) -> None:

@@ -16,8 +16,9 @@ tombstone, on two conditions:
 - No earlier batch is undecodable or part of an open transaction. Such a batch is kept unchanged,
   and may hold an older value of the key.
 
-A commit marker is removed like a tombstone, once no record of its transaction is left. An abort
-marker is kept, because consumers look for it when their Fetch response lists the abort.
+A transaction marker is removed like a tombstone, once no batch of its transaction is left. A
+consumer looks for the marker of each abort that its Fetch response lists, so no response lists an
+abort below the log's purge mark (`ReplicaState.aborted_transactions`).
 
 Raft's internal entries are never changed, and neither are batches whose keys did not fit into the
 key map. An entry that keeps all its records is copied byte for byte, so a second cleaning changes
@@ -26,16 +27,18 @@ nothing.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from quorate_broker.core.log.compaction.cleaner_keys import KeyMap
 from quorate_broker.core.log.compaction.cleaner_survey import (
     Outcome,
     StoredBatch,
     Transactions,
+    is_abort,
     is_commit,
     readable_records,
 )
+from quorate_broker.core.log.segments.cleaner_files import NO_PURGE_MS
 from quorate_broker.core.wire import batch, compacted
 from quorate_broker.core.wire.batch import BatchHeader, Record
 
@@ -53,6 +56,7 @@ class Rules:
     """The log start offset."""
     held_by_all: int
     """Every replica of the group holds the log up to this offset."""
+    removes_aborts: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +75,7 @@ class Filter:
         self.records_removed = 0
         self.tombstones_removed = 0
         self.purged_to = 0
+        self.next_purge_ms = NO_PURGE_MS
         self._rules = rules
         self._keys = keys
         self._transactions = transactions
@@ -91,12 +96,15 @@ class Filter:
             self._remaining.add(header.producer_id)
         return result
 
+    def stop_purging(self) -> None:
+        self._rules = replace(self._rules, held_by_all=0)
+
     def _marker(self, found: StoredBatch) -> bytes | bytearray | memoryview | Gap:
         header = found.header
         if header.producer_id in self._remaining:
             self._remaining.remove(header.producer_id)
             return found.data
-        if not is_commit(found):
+        if not (is_commit(found) or (self._rules.removes_aborts and is_abort(found))):
             return found.data
         if self._is_past_horizon(header):
             self.purged_to = header.next_offset
@@ -131,6 +139,10 @@ class Filter:
         if not kept:
             return self._empty(found)
         horizon = self._new_horizon(header, kept)
+        if not self._tombstones_stay and any(record.value is None for record in kept):
+            purge_ms = header.delete_horizon_ms if horizon is None else horizon
+            if purge_ms is not None:
+                self.next_purge_ms = min(self.next_purge_ms, purge_ms)
         if len(kept) == len(records) and horizon is None:
             return found.data
         return compacted.rewritten(header, kept, horizon)

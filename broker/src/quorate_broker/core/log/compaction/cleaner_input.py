@@ -1,4 +1,4 @@
-"""Reads sealed segments for a compaction run (a *cleaning*), in *chunks* of whole batches.
+"""Reads segments for a compaction run (a *cleaning*), in *chunks* of whole batches.
 
 The chunks get the same checks as any other read. Invalid bytes raise `CorruptLogError`, and are
 never copied. Next: `compactor`, which works on the chunks.
@@ -39,10 +39,10 @@ class Input(NamedTuple):
     terms: TermTable
     spent: Callable[[int], None]
 
-    def read(self, segment: Segment) -> Iterator[tuple[Extent, memoryview]]:
-        """Yields all chunks of a segment. Raises CorruptLogError and OSError."""
+    def read(self, segment: Segment, size: int) -> Iterator[tuple[Extent, memoryview]]:
+        """Yields the first `size` bytes of a segment. Raises CorruptLogError and OSError."""
         begin = BatchLocation(segment.base_offset, segment.base_index, 0)
-        return self._read(Extent(segment, begin, segment.size), CHUNK_BYTES)
+        return self._read(Extent(segment, begin, size), CHUNK_BYTES)
 
     def read_again(self, extent: Extent) -> memoryview:
         ((_, chunk),) = self._read(extent, extent.size)
@@ -71,6 +71,9 @@ class Backlog:
         self._source = source
         self._chunks: deque[memoryview | Extent] = deque()
         self._held_bytes = 0
+
+    def __len__(self) -> int:
+        return len(self._chunks)
 
     def add(self, extent: Extent, chunk: memoryview) -> None:
         fits = not self._chunks or self._held_bytes + len(chunk) <= BACKLOG_BYTES

@@ -7,21 +7,46 @@ which calls this module.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.segments.cleaner_files import CLEANED, CleanedSegment
 from quorate_broker.core.log.segments.files import opened
-from quorate_broker.core.log.segments.index import BatchLocation, SparseIndex
+from quorate_broker.core.log.segments.index import ENTRY_SIZE, BatchLocation, SparseIndex
 from quorate_broker.core.log.segments.layout import Segment, index_name
 
 
+class Space(Protocol):
+    """The disk space for the files of a cleaning. A disk thread calls these methods."""
+
+    @property
+    def left_bytes(self) -> int:
+        """How much more may be written. It can shrink at any time."""
+
+    def add(self, size: int) -> None:
+        """Counts bytes that are about to be written, or that were deleted if `size` is negative."""
+
+
 class Output:
-    """A new segment that is being written."""
+    """A new segment that is being written.
+
+    If the segment outgrows its `Space`, its file is deleted, and further batches are only counted.
+    """
 
     def __init__(
-        self, disk: Disk, path: str, replaces: Sequence[Segment], spent: Callable[[int], None]
+        self,
+        disk: Disk,
+        path: str,
+        replaces: Sequence[Segment],
+        spent: Callable[[int], None],
+        space: Space,
     ) -> None:
         self.size = 0
+        self.needed_bytes = 0
+        """The size of the segment and its index."""
+        self.fits = True
+        self._space = space
+        self._taken_bytes = 0
         self._disk = disk
         self._path = path
         self._replaces = tuple(replaces)
@@ -41,12 +66,20 @@ class Output:
 
     def write(self, chunk: bytes) -> None:
         """Append whole batches."""
-        assert self._handle is not None, "call `begin` first"
         assert self._index is not None, "call `begin` first"
-        if chunk:
-            self._place = self._index.note_all(self._place, chunk)
-            self._disk.pwrite(self._handle, [chunk], self.size)
-            self.size += len(chunk)
+        if not chunk:
+            return
+        self._place = self._index.note_all(self._place, chunk)
+        position, self.size = self.size, self.size + len(chunk)
+        self.needed_bytes = self.size + len(self._index) * ENTRY_SIZE
+        more_bytes = self.needed_bytes - self._taken_bytes
+        if self.fits and more_bytes > self._space.left_bytes:
+            self.fits = False
+            self.remove()
+        if self._handle is not None:
+            self._space.add(more_bytes)
+            self._taken_bytes = self.needed_bytes
+            self._disk.pwrite(self._handle, [chunk], position)
             self._spent(len(chunk))
 
     def finish(self, end_offset: int) -> CleanedSegment:
@@ -74,3 +107,5 @@ class Output:
         for name in (self._name, self._index_name):
             if self._disk.exists(name):
                 self._disk.unlink(name)
+        self._space.add(-self._taken_bytes)
+        self._taken_bytes = 0

@@ -61,6 +61,11 @@ def is_commit(found: StoredBatch) -> bool:
     return _has_key(found, _COMMIT)
 
 
+def is_abort(found: StoredBatch) -> bool:
+    """Whether a control batch is the marker of an aborted transaction."""
+    return _has_key(found, _ABORT)
+
+
 def _has_key(found: StoredBatch, begin: bytes) -> bool:
     records = readable_records(found) or []
     return any(record.key is not None and record.key.startswith(begin) for record in records)
@@ -103,7 +108,7 @@ class Transactions:
         begin = self._open.pop(producer_id, None)
         if begin is None:
             return
-        if _has_key(found, _ABORT):
+        if is_abort(found):
             ranges = self._aborted.setdefault(producer_id, [])
             ranges.append((begin, found.header.base_offset))
             self._aborts += 1

@@ -45,7 +45,14 @@ class Compactor(Protocol):
 
     @property
     def purged_to(self) -> int:
-        """The end of the last batch that has lost a tombstone or a commit marker, or 0."""
+        """The end of the last batch that has lost a tombstone or a marker, or 0."""
+
+    @property
+    def next_purge_ms(self) -> int:
+        """The earliest delete horizon of the remaining tombstones that a cleaning can remove."""
+
+    def stop_purging(self) -> None:
+        """Keeps all further tombstones and markers, because an earlier result was not used."""
 
     def survey(self, chunk: memoryview) -> None:
         """Notes the producers and transactions of the next chunk."""
@@ -113,6 +120,13 @@ class PythonCompactor:
     @property
     def purged_to(self) -> int:
         return self._filter.purged_to
+
+    @property
+    def next_purge_ms(self) -> int:
+        return self._filter.next_purge_ms
+
+    def stop_purging(self) -> None:
+        self._filter.stop_purging()
 
     def survey(self, chunk: memoryview) -> None:
         for found in _split(chunk):

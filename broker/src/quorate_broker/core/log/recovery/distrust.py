@@ -89,3 +89,16 @@ def keep_bytes(disk: Disk, segment_path: str, source: int, begin: int, end: int)
                 disk.unlink(path)
             raise
     return path
+
+
+def remove_cuts(disk: Disk, path: str, below: int) -> bool:
+    """Deletes what `keep_bytes` has kept of the segments that began below this offset. Returns
+    whether the log in `path` has other such files. Blocking; raises OSError."""
+    cuts = [name for name in disk.listdir(path) if name.endswith(CUT)]
+    old = [name for name in cuts if name < f"{below:020d}"]
+    for name in old:
+        with contextlib.suppress(FileNotFoundError):
+            disk.unlink(f"{path}/{name}")
+    if old:
+        disk.sync_dir(path)
+    return len(old) < len(cuts)

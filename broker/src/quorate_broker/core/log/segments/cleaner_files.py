@@ -17,6 +17,8 @@ from quorate_broker.core.log.segments.layout import Segment, index_name, segment
 
 CLEANED = ".cleaned"
 """The suffix that is appended to the final name of a cleaned segment or index."""
+NO_PURGE_MS = 2**63 - 1
+"""The time of the next purge in a log that has no tombstones."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,4 +68,6 @@ class CleanerResult:
     records_removed: int = 0
     tombstones_removed: int = 0
     purged_to: int = 0
-    """The end of the last batch that has lost a tombstone or a commit marker, or 0."""
+    """The end of the last batch that has lost a tombstone or a marker, or 0."""
+    next_purge_ms: int | None = None
+    """When the first tombstone below `clean_to` expires. Only a complete cleaning knows that."""

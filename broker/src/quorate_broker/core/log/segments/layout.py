@@ -118,6 +118,8 @@ class Layout:
         self.control = ControlState()
         self.clean_to = 0
         """The offset up to which the log has been compacted."""
+        self.next_purge_ms = 0
+        """When the first tombstone below `clean_to` expires, or 0 if that is unknown."""
         self.purge_mark = (0, 0)
         """How far the log may lack tombstones and commit markers; see `raft.purges`."""
         self.segments: list[Segment] = []

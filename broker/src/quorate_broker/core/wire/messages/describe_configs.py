@@ -12,6 +12,8 @@ from quorate_broker.core.wire.schema import array, field, message, struct
 
 TOPIC, BROKER, GROUP = 2, 4, 32
 """The resource types."""
+COMPACTED_KEY = "quorate.compacted"
+"""Not a setting. Asked for alone, it tells up to when a broker has compacted a topic's replicas."""
 
 
 @struct

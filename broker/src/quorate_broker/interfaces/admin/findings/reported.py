@@ -57,6 +57,11 @@ MEANINGS: Final[dict[str, Meaning]] = {
         (Remedy.STOP_CLONE,),
     ),
     Trouble.IS_CLONE: Meaning(Severity.OUTAGE, "{reason}.", (Remedy.STOP_CLONE,)),
+    Trouble.COMPACTION_OVERDUE: Meaning(
+        Severity.NOTE,
+        "Compaction is overdue on broker {broker}, which keeps outdated records: {reason}.",
+        (Remedy.HELP_COMPACTION, Remedy.READ_LOG),
+    ),
     Trouble.REPLICA_OFFLINE: Meaning(
         Severity.PROBLEM,
         "Broker {broker} has taken replicas offline, and keeps their files: {reason}.",

@@ -73,6 +73,10 @@ _WORDINGS: Final = {
         "If this is the only replica, keep a copy of its folder, and truncate the log at the "
         "damage, as the troubleshooting guide describes."
     ),
+    Remedy.HELP_COMPACTION: _Wording(
+        "Remove the cause: free disk space on broker {broker}, end the open transaction, or raise "
+        "log.cleaner.io.max.bytes.per.second."
+    ),
     Remedy.ADD_BROKER: _Wording("Add a broker.", with_operator="Increase spec.replicas."),
     Remedy.SET_RACK: _Wording("Give every broker a rack, and use at least three racks."),
     Remedy.SET_CLOCK: _Wording("Synchronize the clock of {brokers}, for example with NTP."),

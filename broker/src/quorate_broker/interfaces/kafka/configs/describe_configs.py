@@ -75,6 +75,9 @@ def _result(
     try:
         if len(keys) == 1 and keys <= {ROLE_KEY, PEER_KEY, REVOKED_KEY, SELECTED_KEY}:
             configs = convert(_describe_role(context, call, wanted))
+        elif keys == {messages.COMPACTED_KEY} and wanted.resource_type == messages.TOPIC:
+            times_ms = context.list_compacted_ms(_find_topic(context, call, wanted.resource_name))
+            configs = convert(_encode(messages.COMPACTED_KEY, times_ms))
         elif wanted.resource_type == config_entries.Resource.TOPIC:
             topic = _find_topic(context, call, wanted.resource_name)
             if (key := (keys, frozenset(topic.config.items()))) not in alike:

@@ -2,6 +2,8 @@
 
     `retention`    deletes old segments, and applies changed settings
     `compaction`   keeps the newest record of each key
+    `deadlines`    makes compaction keep `max.compaction.lag.ms`, and reports on it
+    `leftovers`    deletes the other copies of removed records
     `scrubbing`    verifies the bytes of old segments
 
 Compaction and scrubbing are throttled, and run in threads. Internal topics have a compaction task
@@ -17,6 +19,8 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.log_maintenance.compaction import LogCompaction
+from quorate_broker.runtime.storage.log_maintenance.deadlines import CompactionDeadlines
+from quorate_broker.runtime.storage.log_maintenance.leftovers import Leftovers
 from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
 from quorate_broker.runtime.storage.log_maintenance.scrubbing import LogScrubbing
 from quorate_broker.shared import config
@@ -43,8 +47,12 @@ class LogMaintenance:
 
     def __init__(self, parts: BrokerComponents, disks: Disks, disk_space: DiskSpaceMonitor) -> None:
         self.retention = LogRetention(parts, disk_space)
-        self.compaction = LogCompaction(parts, disks, disk_space, is_internal=False)
-        self.internal_compaction = LogCompaction(parts, disks, disk_space, is_internal=True)
+        self.leftovers = Leftovers(parts)
+        self.compaction, self.internal_compaction = (
+            LogCompaction(parts, disks, disk_space, self.leftovers, is_internal)
+            for is_internal in (False, True)
+        )
+        self.deadlines = CompactionDeadlines(parts, self.compaction, self.internal_compaction)
         self.scrubbing = LogScrubbing(parts, disks)
         parts.dynamic_config.on_change(WATCHED_SETTINGS, self._apply_settings)
 
@@ -53,6 +61,8 @@ class LogMaintenance:
             tasks.create_task(self.retention.run(), name="retention")
             tasks.create_task(self.compaction.run(), name="cleaner")
             tasks.create_task(self.internal_compaction.run(), name="cleaner of internal topics")
+            tasks.create_task(self.deadlines.run(), name="compaction deadlines")
+            tasks.create_task(self.leftovers.run(), name="leftovers")
             tasks.create_task(self.scrubbing.run(), name="scrubber")
 
     def _apply_settings(self) -> None:
@@ -60,4 +70,5 @@ class LogMaintenance:
         self.retention.apply_settings()
         self.compaction.wake()
         self.internal_compaction.wake()
+        self.deadlines.wake()
         self.scrubbing.wake()

@@ -12,21 +12,23 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-import functools
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator, Mapping
 from weakref import WeakKeyDictionary
 
 from quorate_broker.core.log.compaction import cleaner
 from quorate_broker.core.log.disk import FULL
 from quorate_broker.core.log.errors import CorruptLogError
+from quorate_broker.core.log.log import Log
+from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.settings.component_settings import topic_cleaner
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor, TemporarySpace
 from quorate_broker.runtime.storage.disks import Disks
+from quorate_broker.runtime.storage.log_maintenance.leftovers import Leftovers
 from quorate_broker.runtime.storage.log_maintenance.task import (
     CHECK_INTERVAL_S,
     MaintenanceTask,
@@ -40,9 +42,9 @@ from quorate_broker.shared.config.setting import MAX_INT64
 
 log = logging.getLogger("quorate_broker.node.maintenance.log_maintenance.compaction")
 
-FREE_SPACE_FACTOR = 4
-"""While disk space is low, a compaction starts only if the free space exceeds `FREE_SPACE_FACTOR`
-times the size of its input."""
+SWAP_POLL_S = 0.02
+BACKUP_POLL_S = 0.25
+NO_SPACE = "the disk has too little free space"
 INTERNAL_KEYS_DIVISOR = 4
 """The key map of an internal topic is this much smaller, because both tasks may run at once."""
 
@@ -63,42 +65,69 @@ class ByteRateLimit:
             self._stop.wait(ahead_ms / 1000)
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class _Obstacle:
+    """Why a compaction has failed. It is repeated only once `may_retry` returns True."""
+
+    reason: str
+    may_retry: Callable[[cleaner.Cleaning], bool]
+
+
 class LogCompaction(MaintenanceTask):
     """Compacts either the internal topics or the other topics, in the background task `run`."""
 
     def __init__(
-        self, parts: BrokerComponents, disks: Disks, disk_space: DiskSpaceMonitor, is_internal: bool
+        self,
+        parts: BrokerComponents,
+        disks: Disks,
+        disk_space: DiskSpaceMonitor,
+        leftovers: Leftovers,
+        is_internal: bool,
     ) -> None:
         super().__init__(parts)
         self._is_internal = is_internal
         self._queue = WorkQueue.SLOW if is_internal else WorkQueue.COMPACTION
         self._disks = disks
         self._disk_space = disk_space
-        self._failed_cleanings: WeakKeyDictionary[Partition, cleaner.Cleaning] = WeakKeyDictionary()
-        """Compactions that failed with an unexpected exception. They are retried only after the
-        log's segments have changed."""
+        self._leftovers = leftovers
+        # A full disk still accepts offset commits, which would fill it without compaction.
+        self._space = TemporarySpace(disk_space, may_take_all=is_internal)
+        self._obstacles: WeakKeyDictionary[Partition, _Obstacle] = WeakKeyDictionary()
+        self._due_ms: Mapping[Partition, int] = {}
+
+    def expedite(self, due_ms: Mapping[Partition, int]) -> None:
+        """Sets the logs that are compacted however little is dirty, each with its deadline."""
+        is_internal = self._parts.replica_manager.is_internal
+        own = (one for one in due_ms if is_internal(one) == self._is_internal)
+        self._due_ms = {one: due_ms[one] for one in own}
+        if self._due_ms:
+            self.wake()
+
+    def find_obstacle(self, partition: Partition) -> str | None:
+        """Returns why the last compaction of this log has failed, or None."""
+        obstacle = self._obstacles.get(partition)
+        return None if obstacle is None else obstacle.reason
 
     async def run(self) -> None:
         while True:
             cleaned = 0
             local = await pacing.finish(pacing.collect(self._local_partitions()))
-            async for topic, partition in pacing.paced(local):
-                is_own = topic.internal == self._is_internal and self._settings.log_cleaner_enable
-                if is_own:
-                    cleaned += await self.clean(topic, partition)
+            topics = {one: topic for topic, one in local if topic.internal == self._is_internal}
+            async for partition in pacing.paced(self._take_turns(topics)):
+                if self._settings.log_cleaner_enable:
+                    cleaned += await self.clean(topics[partition], partition)
             if not cleaned:
                 backoff_s = self._settings.log_cleaner_backoff_ms / 1000
                 await self._wait(max(backoff_s, CHECK_INTERVAL_S))
 
-    def _find_config(self, topic: Topic, partition: Partition) -> TopicConfig | None:
-        """Returns the topic's current settings, or None unless they ask for compaction."""
-        current = self._parts.controller.image.topics_by_id.get(topic.id)
-        if current is None:
-            return None
-        config = current.effective_config(self._settings)
-        # Removing a tombstone would bring back the older values in the object store.
-        is_tiered = config.remote_storage_enable or partition.state.remote.spans
-        return config if config.compacts and not is_tiered else None
+    def _take_turns(self, logs: Collection[Partition]) -> Iterator[Partition]:
+        """Yields each log. Logs that become due meanwhile go first, by their deadlines."""
+        seen: Mapping[Partition, int] = {}
+        for partition in logs:
+            if self._due_ms is not seen:
+                seen = self._due_ms
+                yield from (one for one in sorted(seen, key=seen.__getitem__) if one in logs)
+            yield partition
 
     def _describe_rules(self, topic: Topic, partition: Partition) -> tuple[bool, int, int] | None:
         """Returns the current settings that decide which records a compaction may remove."""
@@ -111,24 +140,24 @@ class LogCompaction(MaintenanceTask):
         """Compact one log if it is due, and return whether it was compacted."""
         if partition.is_stopped or self._is_pinned(partition):
             return False
-        given_up = self._failed_cleanings.get(partition)
-        if given_up is not None and given_up.is_current:
-            return False
         config = self._find_config(topic, partition)
         cleaning = None if config is None else self._plan(config, partition)
-        if cleaning is None:
+        if config is None or cleaning is None:
+            self._obstacles.pop(partition, None)
+            return False
+        obstacle = self._obstacles.get(partition)
+        if obstacle is not None and not obstacle.may_retry(cleaning):
             return False
         found, planned = partition.replica.log, self._describe_rules(topic, partition)
 
         def is_wanted() -> bool:
             return self._describe_rules(topic, partition) == planned
 
-        has_space = functools.partial(self._has_space, topic, cleaning)
-        while has_space() and await self._run_step(partition, cleaning, is_wanted):
+        await self._disk_space.measure()
+        left_bytes = self._space.left_bytes
+        while await self._run_step(partition, cleaning, is_wanted):
             if cleaning.is_finished:
-                return True
-            while found.swapping and not partition.is_stopped and partition.replica.log is found:
-                await self._wait(CHECK_INTERVAL_S)
+                return await self._finish(partition, cleaning, config, left_bytes)
             is_same = partition.replica.log is found and cleaning.is_current
             if partition.is_stopped or not is_same or not is_wanted():
                 break
@@ -136,64 +165,117 @@ class LogCompaction(MaintenanceTask):
             await self._disks.call(cleaning.close, self._queue)
         return False
 
+    async def _finish(
+        self, partition: Partition, cleaning: cleaner.Cleaning, config: TopicConfig, left_bytes: int
+    ) -> bool:
+        """Returns whether no segment was skipped. `left_bytes` was the space at the start."""
+        if config.max_compaction_lag_ms < cleaner.FOREVER_MS:
+            await self._leftovers.erase(partition)
+        if not (missing_bytes := cleaning.missing_bytes):
+            self._obstacles.pop(partition, None)
+            self._parts.compaction.compactions += 1
+            return True
+        log.warning(
+            "%s: compaction has skipped a segment that needs %d KiB of disk space, because only "
+            "%d KiB were available. Free some space, or enlarge the disk",
+            partition.name,
+            missing_bytes >> 10,
+            max(0, left_bytes) >> 10,
+        )
+        end_offset = cleaning.end_offset
+        self._postpone(
+            partition,
+            NO_SPACE,
+            lambda new: new.end_offset > end_offset or self._space.left_bytes >= missing_bytes,
+        )
+        return False
+
+    def _postpone(
+        self, partition: Partition, reason: str, may_retry: Callable[[cleaner.Cleaning], bool]
+    ) -> None:
+        self._parts.compaction.failures += 1
+        self._obstacles[partition] = _Obstacle(reason, may_retry)
+
     def _plan(self, config: TopicConfig, partition: Partition) -> cleaner.Cleaning | None:
-        found = partition.replica.log
+        found, state, clock = partition.replica.log, partition.state, self._parts.clock
         policy = topic_cleaner(self._settings, config, self._parts.memory)
-        if self._is_internal:
-            policy = dataclasses.replace(policy, map_keys=policy.map_keys // INTERNAL_KEYS_DIVISOR)
-        stable = min(partition.state.last_stable_offset, found.next_offset)
-        wall_ms = self._parts.clock.expiry_ms()
-        # While the clocks disagree, a tombstone's time counts from the later one.
-        kept_ms = min(MAX_INT64, policy.delete_retention_ms + self._parts.clock.doubt_ms())
-        policy = dataclasses.replace(policy, delete_retention_ms=kept_ms)
-        held = self._parts.leaders.held.get(partition.group, 0)
-        if partition.is_leader:
-            held = partition.state.held_by_all
-        return cleaner.plan(found, policy, wall_ms, stable, held)
+        policy = dataclasses.replace(
+            policy,
+            map_keys=policy.map_keys // (INTERNAL_KEYS_DIVISOR if self._is_internal else 1),
+            # While the clocks disagree, a tombstone's time counts from the later one.
+            delete_retention_ms=min(MAX_INT64, policy.delete_retention_ms + clock.doubt_ms()),
+            removes_aborts=self._parts.controller.image.feature_level >= records.PURGED_ABORTS,
+        )
+        return cleaner.plan(
+            found,
+            policy,
+            clock.expiry_ms(),
+            min(state.last_stable_offset, found.next_offset),
+            self._find_held_offset(partition),
+            high_watermark=state.high_watermark,
+            is_due=partition in self._due_ms and policy.has_deadline,
+        )
 
     async def _run_step(
         self, partition: Partition, cleaning: cleaner.Cleaning, is_wanted: Callable[[], bool]
     ) -> bool:
         """Write the next segments, and return whether they have replaced the old ones."""
         found = partition.replica.log
+        cleaned = await self._write_step(partition, cleaning)
+        is_taken = cleaned is not None and await self._swap(partition, found, cleaned, is_wanted)
+        while found.swapping and not partition.is_stopped and partition.replica.log is found:
+            await self._wait(SWAP_POLL_S)
+        self._space.release()
+        await self._disk_space.measure()
+        return is_taken
+
+    async def _write_step(
+        self, partition: Partition, cleaning: cleaner.Cleaning
+    ) -> cleaner.CleanerResult | None:
+        found, state = partition.replica.log, partition.state
+        ends = state.high_watermark, found.synced_index
         try:
             cleaned = await self._run_in_thread(partition, cleaning)
         except (OSError, CorruptLogError) as error:
             self._cleaning_failed(partition, cleaning, error)
-            return False
+            return None
         except Exception:  # one bad log must not stop the broker or other compactions
             log.exception("%s: compaction failed; will retry with new segments", partition.name)
-            self._failed_cleanings[partition] = cleaning
+            reason = "compaction has failed with an error, which the broker's log shows"
+            self._postpone(partition, reason, lambda _: not cleaning.is_current)
+            return None
+        if cleaned is None and not partition.is_stopped:
+            reason = "a transaction has no marker"
+            self._postpone(
+                partition, reason, lambda _: (state.high_watermark, found.synced_index) != ends
+            )
+        return cleaned
+
+    async def _swap(
+        self,
+        partition: Partition,
+        found: Log,
+        cleaned: cleaner.CleanerResult,
+        is_wanted: Callable[[], bool],
+    ) -> bool:
+        # A backup may have begun meanwhile.
+        while self._is_pinned(partition) and self._space.left_bytes >= 0:
+            await self._wait(BACKUP_POLL_S)
+        if partition.is_stopped or partition.replica.log is not found:
             return False
-        while cleaned is not None and self._is_pinned(partition):  # a backup has begun meanwhile
-            await self._wait(CHECK_INTERVAL_S)
-        if cleaned is None or partition.is_stopped or partition.replica.log is not found:
-            return False
-        if not is_wanted():
-            log.info("%s: compaction discarded, because its settings have changed", partition.name)
+        if self._is_pinned(partition) or not is_wanted():
+            why = "its files take needed space" if is_wanted() else "its settings have changed"
+            log.info("%s: compaction discarded, because %s", partition.name, why)
             found.discard(cleaned)
             partition.kick()
             return False
-        taken = found.swap(cleaned)
+        is_taken = found.swap(cleaned)  # unless retention has deleted the segments first
         partition.kick()
-        if not taken:  # retention deleted the segments first
-            return False
-        _log_cleaning(partition, cleaned)
-        return True
-
-    def _has_space(self, topic: Topic, cleaning: cleaner.Cleaning) -> bool:
-        """Whether the disk has room for a compaction, which writes its new segments before it
-        deletes the old ones.
-
-        While disk space is low, ordinary topics may use only a fraction of the free space for
-        compaction. Internal topics may use all free space: the broker still accepts offset commits,
-        and without compaction they would fill the disk.
-        """
-        times = 1 if topic.internal else FREE_SPACE_FACTOR
-        return (
-            not self._disk_space.is_short
-            or self._disk_space.free_bytes > times * cleaning.bytes_before
-        )
+        if is_taken:
+            _log_cleaning(partition, cleaned)
+            self._parts.compaction.removed_records += cleaned.records_removed
+            self._parts.compaction.freed_bytes += max(0, cleaned.bytes_before - cleaned.bytes_after)
+        return is_taken
 
     async def _run_in_thread(
         self, partition: Partition, cleaning: cleaner.Cleaning
@@ -208,6 +290,10 @@ class LogCompaction(MaintenanceTask):
             cleaning.stop()
             is_stopped.set()
 
+        def spend(size: int) -> None:
+            self._parts.compaction.io_bytes += size
+            throttle.consume(size)
+
         def look() -> None:
             if partition.is_stopped:
                 stop()
@@ -215,7 +301,7 @@ class LogCompaction(MaintenanceTask):
         partition.add_waiter(look)
         try:
             with partition.busy():
-                return await self._disks.call(lambda: cleaning.run(throttle.consume), self._queue)
+                return await self._disks.call(lambda: cleaning.run(spend, self._space), self._queue)
         except asyncio.CancelledError:
             stop()
             raise
@@ -229,6 +315,7 @@ class LogCompaction(MaintenanceTask):
             return  # the error is harmless: retention or recovery has deleted the input files
         if isinstance(error, OSError) and error.errno in FULL:
             log.warning("%s: compaction postponed: %s", partition.name, error)
+            self._postpone(partition, NO_SPACE, lambda _: not self._disk_space.is_short)
         else:
             take_offline(partition, error)
 

@@ -43,6 +43,22 @@ class MaintenanceTask:
         """Whether a backup still has to read this log."""
         return partition.group in self._parts.backups.pinned_logs
 
+    def _find_config(self, topic: Topic, partition: Partition) -> config.TopicConfig | None:
+        """Returns the topic's current settings, or None unless they ask for compaction."""
+        current = self._parts.controller.image.topics_by_id.get(topic.id)
+        if current is None:
+            return None
+        found = current.effective_config(self._settings)
+        # Removing a tombstone would bring back the older values in the object store.
+        is_tiered = found.remote_storage_enable or partition.state.remote.spans
+        return found if found.compacts and not is_tiered else None
+
+    def _find_held_offset(self, partition: Partition) -> int:
+        """Returns the offset up to which every replica has the log, or 0 if that is unknown."""
+        if partition.is_leader:
+            return partition.state.held_by_all
+        return self._parts.leaders.held.get(partition.group, 0)
+
     def _local_partitions(self) -> Iterator[tuple[Topic, Partition]]:
         """Yield the local replicas that are online, with their topics."""
         replica_manager = self._parts.replica_manager

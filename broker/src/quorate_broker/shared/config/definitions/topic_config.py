@@ -242,8 +242,8 @@ class TopicDefaults:
     log_cleaner_max_compaction_lag_ms: int = shared(
         "log.cleaner.max.compaction.lag.ms",
         MAX_INT64,
-        "Maximum time that a record can remain uncompacted, even if the log has not reached the"
-        " minimum cleanable ratio",
+        "Maximum time that a record can remain uncompacted, even if the topic is idle or its log"
+        " has not reached the minimum cleanable ratio. Compaction starts after half of this time",
         topic_name="max.compaction.lag.ms",
         unit="ms",
         maximum=MAX_INT64,
