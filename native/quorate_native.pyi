@@ -390,6 +390,24 @@ class DataPath(Borrower):
         """Takes over a connection to another broker until it closes, and returns its id."""
 
     def send(self, link: int, buffers: Sequence[_Buffer]) -> None: ...
+    def send_in_turn(
+        self, link: int, frames: Sequence[tuple[str, bool, Sequence[_Buffer]]]
+    ) -> None:
+        """Queues frames with the loans' appends. Each has its group, and whether it is catch-up."""
+
+    def set_pace(self, link: int, piece: int, budget: int, limit: int, may_cut: bool) -> None:
+        """Sets the sizes of the link's queue, in bytes. See `net.peers.pace`."""
+
+    def has_frames(self, link: int, group: str) -> bool: ...
+    def has_backlog(self) -> bool:
+        """Whether the queue of any link is over its budget."""
+
+    def find_pressure(self, link: int, group: str) -> int:
+        """Returns a `raft.window.Pressure`. Unless it is 0, an event announces more room."""
+
+    def take_has_room(self) -> bool:
+        """Whether the last event has announced room in a queue."""
+
     def find_received_ms(self, link: int) -> int:
         """The monotonic time of the link's last frame, or a time far in the past if none came."""
 

@@ -26,6 +26,7 @@ use crate::lending::offset_commit::Committer;
 use crate::lending::subscription::{Outcome, Response};
 use crate::tls::{self, MAX_RECORD_BYTES};
 use crate::wire::fields::PREFIX_SIZE;
+use crate::wire::pieces::{Joined, Pieces};
 use crate::wire::produce::{self, Grant};
 use crate::wire::{fetch, offset_commit, rpc};
 
@@ -48,7 +49,7 @@ pub enum Kind {
     Producer(Session, Grant),
     Consumer(Session, Box<Consumer>),
     Committer(Session, Box<Committer>),
-    Link,
+    Link(Pieces),
 }
 
 /// The limits of a client's connection.
@@ -110,7 +111,7 @@ impl Connection {
             Kind::Producer(session, _)
             | Kind::Consumer(session, _)
             | Kind::Committer(session, _) => Some(session),
-            Kind::Link => None,
+            Kind::Link(_) => None,
         }
     }
 
@@ -250,10 +251,10 @@ impl Connection {
             Kind::Producer(session, _) => (produce::API, session),
             Kind::Consumer(session, _) => (fetch::API, session),
             Kind::Committer(session, _) => (offset_commit::API, session),
-            Kind::Link if (rpc::HEADER_SIZE..=rpc::MAX_FRAME_BYTES).contains(&size) => {
+            Kind::Link(_) if (rpc::HEADER_SIZE..=rpc::MAX_FRAME_BYTES).contains(&size) => {
                 return (bytes.len() < size).then_some(Stop::Incomplete(size));
             }
-            Kind::Link => return Some(Stop::Ended),
+            Kind::Link(_) => return Some(Stop::Ended),
         };
         if size - PREFIX_SIZE > session.max_frame_bytes.min(MAX_REQUEST_BYTES)
             || !api.may_have(bytes)
@@ -301,8 +302,18 @@ impl Connection {
                     Verdict::Refused => Some(Stop::Refused),
                 }
             }
-            Kind::Link => {
-                let frame = bytes.split_to(size).freeze();
+            Kind::Link(_) => self.handle_link_frame(shared, size),
+        }
+    }
+
+    fn handle_link_frame(&mut self, shared: &Shared, size: usize) -> Option<Stop> {
+        let (id, Kind::Link(pieces)) = (self.socket.id, &mut self.kind) else {
+            return Some(Stop::Ended);
+        };
+        match pieces.add(self.received.bytes.split_to(size).freeze()) {
+            None => Some(Stop::Ended),
+            Some(Joined::Unfinished) => None,
+            Some(Joined::Whole(frame)) => {
                 let may_go_on =
                     shared.borrower.offer_frame(id, &frame) || shared.mailbox.add_frame(id, frame);
                 (!may_go_on).then_some(Stop::Paused)

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::io;
 use std::mem;
 use std::os::fd::RawFd;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::thread::{self, JoinHandle};
 
@@ -24,12 +24,13 @@ use super::network::{Command, Inbox, Network};
 use super::pacing;
 use super::socket::{Socket, Stream};
 use super::writers::{Task, Writers};
+use crate::lending::send_queue::Queued;
 use crate::lending::spec::{LoanId, LoanSpec, Recalled, SocketId};
 use crate::lending::writes::Write;
 use crate::lending::{Borrower, Outputs};
 use crate::locks::{lock, read, write};
 
-/// As `net.peers.rpc.MAX_UNSENT`: further frames are dropped, and Raft sends them again.
+/// As `net.peers.rpc.MAX_UNSENT`: further frames are dropped. Appends have a limit of their own.
 const MAX_UNSENT_BYTES: usize = 64 << 20;
 
 pub struct Shared {
@@ -88,10 +89,36 @@ impl Shared {
         (sockets.get(&id)).map_or(i64::MIN, |it| it.received_ms.load(Relaxed))
     }
 
+    pub fn find_socket(&self, id: SocketId) -> Option<Arc<Socket>> {
+        read(&self.sockets).get(&id).cloned()
+    }
+
+    /// Sends what the socket has queued, and resumes the producers if that ends a backlog.
+    pub fn flush(&self, socket: &Socket) {
+        if socket.flush() {
+            self.resume_producers();
+        }
+    }
+
+    /// Resumes the first producer that need not wait for a link any longer. Its thread then calls
+    /// this method again, so that all producers together add only one request to a full queue.
+    pub fn resume_producers(&self) {
+        let backlogs = self.borrower.backlogs();
+        while let Some(client) = backlogs.take_free(|loans| self.borrower.must_wait(loans)) {
+            if let Some(socket) = self.find_socket(client) {
+                socket.inbox.post(Command::Admit(client));
+                break;
+            }
+        }
+        if backlogs.python_waits.swap(false, SeqCst) {
+            backlogs.has_room.store(true, SeqCst);
+            self.mailbox.wake_python();
+        }
+    }
+
     /// Sends a command to the thread that reads this socket.
     pub fn post(&self, id: SocketId, command: fn(SocketId) -> Command) {
-        let socket = read(&self.sockets).get(&id).cloned();
-        socket.inspect(|socket| socket.inbox.post(command(id)));
+        (self.find_socket(id)).inspect(|socket| socket.inbox.post(command(id)));
     }
 }
 
@@ -109,6 +136,10 @@ impl Outputs for Actions<'_> {
         let sockets = read(&self.shared.sockets);
         let socket = (sockets.get(&socket)).filter(|it| it.unsent_bytes() <= MAX_UNSENT_BYTES);
         (self.unflushed).extend(socket.filter(|it| it.queue(pieces)).cloned());
+    }
+
+    fn send_append(&mut self, link: SocketId, group: &Bytes, frame: Vec<Bytes>) {
+        self.send_in_turn(link, Queued::new(group.clone(), false, frame));
     }
 
     fn write(&mut self, write: Write) {
@@ -135,11 +166,17 @@ impl<'a> Actions<'a> {
         }
     }
 
+    pub fn send_in_turn(&mut self, link: SocketId, frame: Queued) {
+        let sockets = read(&self.shared.sockets);
+        let socket = sockets.get(&link);
+        (self.unflushed).extend(socket.filter(|it| it.queue_append(frame)).cloned());
+    }
+
     /// Performs the I/O, with one flush for each socket. A writer thread may get its next task.
     pub fn carry_out(self, is_writer: bool) -> Option<Task> {
         let long_writes = self.shared.journal.submit(self.tasks);
         let next = self.shared.writers.submit(long_writes, is_writer);
-        self.unflushed.iter().for_each(|socket| socket.flush());
+        self.unflushed.iter().for_each(|it| self.shared.flush(it));
         for id in self.resumed {
             self.shared.post(id, Command::Resume);
         }
@@ -198,10 +235,13 @@ impl Engine {
     pub fn adopt(&self, stream: Stream, kind: Kind, unread: Vec<u8>) -> io::Result<SocketId> {
         let inbox = self.start_thread(self.find_idlest_thread())?;
         let id = match kind {
-            Kind::Link => self.shared.borrower.take_id(),
+            Kind::Link(_) => self.shared.borrower.take_id(),
             _ => self.shared.borrower.add_client(),
         };
         let socket = Arc::new(Socket::new(id, stream, Arc::clone(&inbox)));
+        if matches!(kind, Kind::Link(_)) {
+            socket.make_link(Arc::clone(self.shared.borrower.backlogs()));
+        }
         write(&self.shared.sockets).insert(id, Arc::clone(&socket));
         inbox.post(Command::Adopt(socket, kind, unread));
         Ok(id)

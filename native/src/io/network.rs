@@ -40,6 +40,8 @@ pub enum Command {
     /// Takes over a socket, with the bytes that Python has read but not handled.
     Adopt(Arc<Socket>, Kind, Vec<u8>),
     Resume(SocketId),
+    /// Like `Resume`, for a producer that has waited for a link.
+    Admit(SocketId),
     Close(SocketId),
     /// Another thread has given its shard an input.
     EndTurn,
@@ -207,7 +209,7 @@ impl Network {
             return;
         };
         if flags.contains(EventFlags::OUT) {
-            connection.socket.flush();
+            self.tools.shared.flush(&connection.socket);
         }
         let is_broken = flags.intersects(EventFlags::ERR | EventFlags::HUP);
         if is_paused(connection.stop) && is_broken {
@@ -223,6 +225,11 @@ impl Network {
             match command {
                 Command::Adopt(socket, kind, unread) => self.adopt(socket, kind, &unread),
                 Command::Resume(id) => self.serve(id, false),
+                Command::Admit(id) => {
+                    self.serve(id, false);
+                    self.tools.shared.act(Borrower::end_due_turns);
+                    self.tools.shared.resume_producers();
+                }
                 Command::Close(id) => self.give_back(id, false),
                 Command::EndTurn => {}
                 Command::Stop => return false,
@@ -264,7 +271,7 @@ impl Network {
 
     fn adopt(&mut self, socket: Arc<Socket>, kind: Kind, unread: &[u8]) {
         let (id, is_polled) = (socket.id, socket.start_polling().is_ok());
-        socket.flush();
+        self.tools.shared.flush(&socket);
         let mut connection = Connection {
             socket,
             kind,
@@ -354,6 +361,7 @@ impl Network {
 
     fn sweep(&mut self, now_ms: i64) {
         self.swept_ms = now_ms;
+        self.tools.shared.resume_producers(); // their loans or links may have ended
         let lease_age_ms = self.tools.shared.borrower.find_lease_age_ms(self.shard);
         self.has_lease = lease_age_ms.is_some();
         if lease_age_ms.is_some_and(|age_ms| age_ms >= LATE_MS) {

@@ -15,6 +15,8 @@ use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, send, sendmsg};
 
 use super::network::Inbox;
+use crate::lending::backlogs::{Backlog, Backlogs};
+use crate::lending::send_queue::{Pace, Queued, SendQueue};
 use crate::lending::spec::SocketId;
 use crate::locks::lock;
 use crate::tls;
@@ -47,6 +49,8 @@ pub struct Socket {
     pub inbox: Arc<Inbox>,
     /// Filled in the order of decisions, while a shard or the client is locked.
     queued: Mutex<Vec<Bytes>>,
+    /// Like `queued`, for the frames of a link that wait for their turns.
+    appends: Mutex<Vec<Queued>>,
     /// Locked during system calls, which no other lock waits for.
     sending: Mutex<Sending>,
     unsent_bytes: AtomicUsize,
@@ -59,11 +63,40 @@ struct Sending {
     pieces: VecDeque<Bytes>,
     /// None once it is no longer polled.
     interest: Option<EventFlags>,
+    link: Option<Box<Link>>,
+}
+
+/// What only a connection to another broker has.
+struct Link {
+    queue: SendQueue,
+    backlogs: Arc<Backlogs>,
+    reported: Option<Backlog>,
+}
+
+impl Link {
+    /// Returns whether producers may go on.
+    fn report(&mut self, id: SocketId) -> bool {
+        let backlog = self.queue.find_backlog();
+        let has_room = backlog != self.reported && self.backlogs.set(id, backlog.as_ref());
+        self.reported = backlog;
+        has_room
+    }
 }
 
 impl Sending {
     fn has_more(&self) -> bool {
         !self.pieces.is_empty() || !self.ciphertext.is_empty()
+    }
+
+    /// The kernel fills its last packet buffer up to 64 KiB, whatever its limit on unsent bytes is.
+    /// `EOR` prevents that on a link whose pieces are shorter.
+    fn choose_flags(&self) -> SendFlags {
+        match &self.link {
+            Some(link) if link.queue.pace.piece_bytes < 64 << 10 => {
+                SendFlags::NOSIGNAL | SendFlags::EOR
+            }
+            _ => SendFlags::NOSIGNAL,
+        }
     }
 }
 
@@ -73,16 +106,37 @@ impl Socket {
             ciphertext: Bytes::new(),
             pieces: VecDeque::new(),
             interest: None,
+            link: None,
         };
         Self {
             id,
             stream,
             inbox,
             queued: Mutex::default(),
+            appends: Mutex::default(),
             sending: Mutex::new(sending),
             unsent_bytes: AtomicUsize::new(0),
             received_ms: AtomicI64::new(i64::MIN),
         }
+    }
+
+    /// Gives the socket a queue for appends, which reports to `backlogs`.
+    pub fn make_link(&self, backlogs: Arc<Backlogs>) {
+        lock(&self.sending).link = Some(Box::new(Link {
+            queue: SendQueue::default(),
+            backlogs,
+            reported: None,
+        }));
+    }
+
+    pub fn set_pace(&self, pace: Pace) {
+        if let Some(link) = &mut lock(&self.sending).link {
+            link.queue.pace = pace;
+        }
+    }
+
+    pub fn has_frames(&self, group: &[u8]) -> bool {
+        (lock(&self.sending).link.as_ref()).is_some_and(|it| it.queue.has_frames(group))
     }
 
     pub fn handle(&self) -> BorrowedFd<'_> {
@@ -118,7 +172,11 @@ impl Socket {
 
     /// Removes the socket from epoll. Afterwards, nothing is encrypted or sent.
     pub fn stop_polling(&self) {
-        if lock(&self.sending).interest.take().is_some() {
+        let mut sending = lock(&self.sending);
+        if let Some(link) = sending.link.take() {
+            link.backlogs.set(self.id, None);
+        }
+        if sending.interest.take().is_some() {
             let _ = epoll::delete(&self.inbox.epoll, self.handle());
         }
     }
@@ -153,11 +211,25 @@ impl Socket {
         is_first
     }
 
-    /// Sends as much as the kernel accepts. The socket's thread sends the rest later.
-    pub fn flush(&self) {
+    /// Like `queue`, for a frame that waits for its turn.
+    pub fn queue_append(&self, frame: Queued) -> bool {
+        let mut appends = lock(&self.appends);
+        appends.push(frame);
+        appends.len() == 1
+    }
+
+    /// Sends as much as the kernel accepts. The socket's thread sends the rest later. Returns whether
+    /// a backlog has ended, in which case the caller has to resume the producers.
+    pub fn flush(&self) -> bool {
         let mut sending = lock(&self.sending);
         sending.pieces.extend(lock(&self.queued).drain(..));
-        while sending.interest.is_some() && sending.has_more() {
+        let is_idle = !sending.has_more();
+        self.take_from_queue(&mut sending, |queue| {
+            queue.add_all(std::mem::take(&mut lock(&self.appends)), is_idle)
+        });
+        while sending.interest.is_some()
+            && (sending.has_more() || self.take_from_queue(&mut sending, SendQueue::take))
+        {
             let sent = match &self.stream.tls {
                 None => self.send_pieces(&mut sending),
                 Some(session) => self.send_records(&mut sending, session),
@@ -175,13 +247,30 @@ impl Socket {
         }
         let has_more = sending.has_more();
         self.set_interest(&mut sending, EventFlags::OUT, has_more);
+        (sending.link.as_mut()).is_some_and(|link| link.report(self.id))
+    }
+
+    /// Returns whether `take` has returned anything to send.
+    fn take_from_queue(
+        &self,
+        sending: &mut Sending,
+        take: impl FnOnce(&mut SendQueue) -> Vec<Bytes>,
+    ) -> bool {
+        let Some(link) = &mut sending.link else {
+            return false;
+        };
+        let pieces = take(&mut link.queue);
+        let size = pieces.iter().map(Bytes::len).sum();
+        self.unsent_bytes.fetch_add(size, Ordering::Relaxed);
+        (sending.pieces).extend(pieces.into_iter().filter(|piece| !piece.is_empty()));
+        size > 0
     }
 
     fn send_pieces(&self, sending: &mut Sending) -> Result<(), Errno> {
         let pieces = sending.pieces.iter().take(MAX_SLICES);
         let slices: Vec<_> = pieces.map(|piece| IoSlice::new(piece)).collect();
         let none = &mut SendAncillaryBuffer::default();
-        let size = sendmsg(self.handle(), &slices, none, SendFlags::NOSIGNAL)?;
+        let size = sendmsg(self.handle(), &slices, none, sending.choose_flags())?;
         self.drop_sent(sending, size);
         Ok(())
     }
@@ -189,7 +278,7 @@ impl Socket {
     /// Encrypts only as fast as the other end reads.
     fn send_records(&self, sending: &mut Sending, session: &tls::Session) -> Result<(), Errno> {
         if !sending.ciphertext.is_empty() {
-            let size = send(self.handle(), &sending.ciphertext, SendFlags::NOSIGNAL)?;
+            let size = send(self.handle(), &sending.ciphertext, sending.choose_flags())?;
             sending.ciphertext = match size == sending.ciphertext.len() {
                 true => Bytes::new(), // frees its memory
                 false => sending.ciphertext.slice(size..),
@@ -211,7 +300,7 @@ impl Socket {
                 return Ok(());
             }
             self.drop_sent(sending, SEALED_BYTES - left);
-            let sent = send(self.handle(), records, SendFlags::NOSIGNAL);
+            let sent = send(self.handle(), records, sending.choose_flags());
             sending.ciphertext = Bytes::copy_from_slice(&records[sent.unwrap_or(0)..]);
             sent.map(drop)
         })

@@ -11,15 +11,17 @@
 #![forbid(unsafe_code)]
 
 pub mod allowance;
+pub mod backlogs;
 mod caching;
 mod clients;
 mod directory;
 pub mod journal;
-mod loan;
+pub mod loan;
 pub mod offset_commit;
 mod producers;
 mod recent;
 pub mod running_writes;
+pub mod send_queue;
 pub mod shard;
 pub mod spec;
 pub mod subscription;
@@ -30,6 +32,8 @@ mod test_journal;
 pub mod test_loans;
 #[cfg(test)]
 mod test_overlap;
+#[cfg(test)]
+mod test_send_queue;
 pub mod traffic;
 pub mod transactions;
 pub mod writes;
@@ -44,6 +48,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use crate::locks::{lock, read, write};
 use crate::wire::produce::{Batch, BatchError, Offsets, Request, Response};
 use crate::wire::rpc::Frame;
+use backlogs::Backlogs;
 use clients::Client;
 use directory::Directory;
 use shard::{Shard, Totals};
@@ -56,6 +61,10 @@ use writes::Write;
 pub trait Outputs {
     /// Sends complete frames, which may be split across several buffers.
     fn send(&mut self, socket: SocketId, pieces: Vec<Bytes>);
+    /// Sends an append of this Raft group when it has its turn. See `send_queue`.
+    fn send_append(&mut self, link: SocketId, _group: &Bytes, frame: Vec<Bytes>) {
+        self.send(link, frame);
+    }
     fn write(&mut self, write: Write);
     /// Wakes the client's thread, to continue with its requests or to return it to Python.
     fn resume(&mut self, socket: SocketId);
@@ -65,7 +74,7 @@ pub trait Outputs {
 #[derive(PartialEq, Eq)]
 pub enum Verdict {
     Taken,
-    /// The client has too many requests in progress. Retry after `Outputs::resume`.
+    /// The client has too many requests in progress, or its followers' links are full. Retry after `Outputs::resume`.
     Later,
     /// The request and its connection have to return to Python.
     Refused,
@@ -105,6 +114,10 @@ impl Borrower {
 
     pub fn take_id(&self) -> u64 {
         self.last_id.fetch_add(1, Relaxed) + 1
+    }
+
+    pub fn backlogs(&self) -> &Arc<Backlogs> {
+        &self.totals.backlogs
     }
 
     // -- shards
@@ -250,6 +263,13 @@ impl Borrower {
         size: usize,
     ) -> Verdict {
         let loans = read(&self.directory).find_leaders(request);
+        if let Some(loans) = loans.as_ref().filter(|it| self.must_wait(it)) {
+            self.backlogs().hold(socket, loans.clone());
+            // Look again, because the backlog may have ended before the client was listed.
+            if self.must_wait(loans) {
+                return Verdict::Later;
+            }
+        }
         self.offer_request(socket, |client| {
             let call = (socket, client.count_requests());
             let offsets = self.append_all(call, request, &loans?, received, size)?;
@@ -258,6 +278,14 @@ impl Borrower {
             self.traffic.count_produced(&request.batches);
             Some(())
         })
+    }
+
+    /// Whether a request for these logs has to wait for the links to their followers.
+    pub fn must_wait(&self, loans: &[LoanId]) -> bool {
+        self.backlogs().exist()
+            && loans
+                .iter()
+                .any(|&id| self.lock_owner(id).is_backlogged(id))
     }
 
     /// Calls `take` if the client may start another request. `take` returns None to refuse it.
@@ -373,6 +401,7 @@ fn admit(shard: &Shard, id: LoanId, request: &Request, batch: &Batch) -> Option<
     let is_patient = i64::from(request.timeout_ms) >= 2 * loan.spec.limits.stall_ms;
     let is_taken = (request.acks != -1 || leader.takes_acks_all)
         && (request.acks == 0 || is_patient)
+        && !shard.has_full_link(id)
         && loan.may_append(&batch.header, batch.place.len(), false, shard.now_ms);
     is_taken.then_some(Offsets {
         base: loan.spec.next_offset,

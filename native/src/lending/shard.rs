@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 use bytes::{Bytes, BytesMut};
 
 use super::Outputs;
+use super::backlogs::{Backlogs, Pressure};
 use super::loan::Loan;
 use super::running_writes::{EndedWrite, RunningWrites};
 use super::spec::{LoanId, LoanSpec, Recalled, Report, Role, SocketId, Ticket};
@@ -27,6 +28,7 @@ pub struct Totals {
     appended_bytes: AtomicU64,
     /// When the disk last ended a write.
     synced_ms: AtomicI64,
+    pub backlogs: Arc<Backlogs>,
 }
 
 impl Totals {
@@ -108,6 +110,30 @@ impl Shard {
         self.loans.get(&id).filter(|_| !self.has_expired())
     }
 
+    /// Whether the loan's entries could reach a majority only through a link with a backlog.
+    pub fn is_backlogged(&self, id: LoanId) -> bool {
+        let Some(Role::Leader(leader)) = self.find(id).map(|it| &it.spec.role) else {
+            return false;
+        };
+        let slow = self.list_pressures(id).filter(|&it| it != Pressure::None);
+        let slow = slow.count();
+        slow > 0 && 1 + leader.followers.len() - slow < leader.majority
+    }
+
+    /// Whether a follower's link takes no more entries of this log. Python then continues without
+    /// that follower, and lets it catch up later.
+    pub fn has_full_link(&self, id: LoanId) -> bool {
+        self.totals.backlogs.exist() && self.list_pressures(id).any(|it| it == Pressure::Full)
+    }
+
+    fn list_pressures(&self, id: LoanId) -> impl Iterator<Item = Pressure> {
+        let backlogs = &self.totals.backlogs;
+        self.loans.get(&id).into_iter().flat_map(move |loan| {
+            let followers = loan.list_followers().iter();
+            followers.map(move |it| backlogs.find_pressure(it.link, &loan.spec.group))
+        })
+    }
+
     pub fn lend(&mut self, id: LoanId, spec: LoanSpec) {
         self.loans.insert(id, Loan::new(id, spec, self.now_ms));
     }
@@ -141,7 +167,8 @@ impl Shard {
         data: BytesMut,
         is_checked: bool,
     ) -> Option<(Header, i64)> {
-        let header = Header::parse(&data).filter(|_| self.totals.has_room())?;
+        require(self.totals.has_room() && !self.has_full_link(id))?;
+        let header = Header::parse(&data)?;
         let now_ms = self.now_ms;
         self.change(id, |loan| {
             let is_leader = matches!(loan.spec.role, Role::Leader(_));
@@ -267,7 +294,9 @@ impl Shard {
             if loan.is_stopped {
                 continue;
             }
-            loan.replicate(self.now_ms, |link, frame| outputs.send(link, frame));
+            loan.replicate(self.now_ms, |link, group, frame| {
+                outputs.send_append(link, group, frame)
+            });
             if let Some(write) = loan.take_write(self.now_ms) {
                 outputs.write(write);
             }

@@ -1,12 +1,14 @@
 //! The rules of a loan, one shard and one log at a time. The simulator tests them together.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Outputs;
+use super::backlogs::Backlog;
 use super::running_writes::EndedWrite;
-use super::shard::Shard;
+use super::shard::{Shard, Totals};
 use super::spec::{
     EndReason, Follower, Leader, Limits, LoanId, LoanSpec, Report, Role, Segment, SocketId, Ticket,
     Waiter,
@@ -548,4 +550,38 @@ fn a_loan_whose_indexes_are_out_of_order_acknowledges_nothing() {
     assert!(lent.append(-1, -1));
     (lent.0).change(LOAN, |loan| loan.spec.synced_index = LENT_INDEX + 2);
     lent.end_turn();
+}
+
+#[test]
+fn producers_wait_for_a_majority_of_slow_links_and_a_full_link_ends_the_loan() {
+    let totals = Arc::new(Totals::default());
+    let mut lent = Lent(
+        Shard::new(Arc::clone(&totals), Arc::default()),
+        HashMap::new(),
+    );
+    lent.0.renew(LEASE_MS);
+    lent.add(LOAN, lead());
+    let set = |link, is_full| {
+        let topics = vec![Bytes::new()];
+        totals
+            .backlogs
+            .set(link, Some(&Backlog { topics, is_full }))
+    };
+    set(LINKS[0], false);
+    assert!(!lent.0.is_backlogged(LOAN));
+    set(LINKS[1], false);
+    assert!(lent.0.is_backlogged(LOAN) && lent.append(-1, -1));
+    set(LINKS[1], true);
+    assert!(!lent.append(-1, -1));
+}
+
+#[test]
+fn a_follower_answers_a_question_about_an_earlier_entry() {
+    let mut lent = Lent::new(Role::Follower(LINKS[0]));
+    let mut accept =
+        |prev, batches| (lent.0).accept_append(LOAN, LINKS[0], make_append(prev, 0, batches));
+    assert!(!accept(LENT_INDEX + 1, vec![]));
+    assert!(!accept(LENT_INDEX - 1, vec![make_batch(-1, -1)]));
+    assert!(accept(LENT_INDEX - 1, vec![]));
+    assert_eq!(lent.end_turn().frames.len(), 1);
 }

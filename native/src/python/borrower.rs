@@ -11,6 +11,7 @@ use pyo3::prelude::*;
 use super::Contiguous;
 use super::results::{EndedWrite, Recalled, Report, Waiter};
 use super::values::{read_append, read_leader_hint, read_reply, read_spec};
+use crate::lending::loan::Loan;
 use crate::lending::shard::Shard;
 use crate::lending::spec::{self, Follower, LoanId, LoanSpec, SocketId};
 use crate::lending::{self, Outputs};
@@ -101,9 +102,9 @@ impl Borrower {
         self.0.act(py, &|borrower, outputs| {
             // The frames are queued under the lock, so that no later append overtakes them.
             let mut shard = borrower.lock_owner(loan);
-            if let Some(Some((index, frames))) = shard.change(loan, |it| it.add_follower(follower))
-            {
-                frames.into_iter().for_each(|it| outputs.send(link, it));
+            let add = |it: &mut Loan| Some((it.add_follower(follower)?, it.spec.group.clone()));
+            if let Some(Some(((index, frames), group))) = shard.change(loan, add) {
+                (frames.into_iter()).for_each(|it| outputs.send_append(link, &group, it));
                 sent_index.set(Some(index));
             }
         })?;

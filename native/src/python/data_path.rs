@@ -21,16 +21,19 @@ use super::tls::TlsSession;
 use super::values::{read_committer, read_grant, read_journal_file, read_subscription};
 use crate::io::connection::{Kind, Session};
 use crate::io::consumer::Consumer;
-use crate::io::engine::Engine;
+use crate::io::engine::{Actions, Engine};
 use crate::io::journal::Journal;
 use crate::io::read_file::ReadFile;
 use crate::io::segment_file::{supports_direct_io, write_all};
 use crate::io::socket::Stream;
 use crate::lending::allowance::Quota;
+use crate::lending::backlogs::Pressure;
 use crate::lending::journal::Record;
+use crate::lending::send_queue::{Pace, Queued};
 use crate::lending::spec::{LoanId, LoanSpec, Recalled, SocketId};
 use crate::lending::traffic;
 use crate::lending::{self, Outputs};
+use crate::wire::pieces::Pieces;
 
 impl Driver for Engine {
     fn get(&self, _: Python) -> PyResult<&lending::Borrower> {
@@ -88,6 +91,9 @@ impl From<ClientLimits> for Session {
         }
     }
 }
+
+/// A Raft group, whether the frame is for catch-up, and the frame.
+type WaitingFrame = (String, bool, Vec<PyBuffer<u8>>);
 
 #[pyclass(frozen, get_all)]
 struct Received {
@@ -232,7 +238,7 @@ impl DataPath {
     }
 
     fn adopt_link(&self, stream: LentStream) -> PyResult<SocketId> {
-        self.adopt(stream, Kind::Link)
+        self.adopt(stream, Kind::Link(Pieces::default()))
     }
 
     fn take_traffic(&self) -> Vec<(traffic::Partition, traffic::Counts)> {
@@ -240,12 +246,61 @@ impl DataPath {
     }
 
     fn send(&self, link: SocketId, buffers: Vec<PyBuffer<u8>>) -> PyResult<()> {
-        let buffers = buffers.into_iter().map(Contiguous::new);
-        let buffers = buffers.collect::<PyResult<Vec<_>>>()?;
-        let slices: Vec<_> = buffers.iter().map(Contiguous::as_slice).collect();
-        let frame = vec![slices.concat().into()];
+        let frame = concat(buffers)?;
         self.0.shared.act(|_, outputs| outputs.send(link, frame));
         Ok(())
+    }
+
+    fn send_in_turn(&self, link: SocketId, frames: Vec<WaitingFrame>) -> PyResult<()> {
+        let frames = frames.into_iter().map(|(group, is_catch_up, buffers)| {
+            Ok(Queued::new(group.into(), is_catch_up, concat(buffers)?))
+        });
+        let mut actions = Actions::new(&self.0.shared);
+        for frame in frames.collect::<PyResult<Vec<_>>>()? {
+            actions.send_in_turn(link, frame);
+        }
+        actions.carry_out(false);
+        Ok(())
+    }
+
+    fn set_pace(
+        &self,
+        link: SocketId,
+        piece: NonZeroUsize,
+        budget: usize,
+        limit: usize,
+        may_cut: bool,
+    ) {
+        if let Some(socket) = self.0.shared.find_socket(link) {
+            socket.set_pace(Pace {
+                piece_bytes: piece.get(),
+                budget_bytes: budget,
+                limit_bytes: limit,
+                may_cut,
+            });
+            self.0.shared.flush(&socket);
+        }
+    }
+
+    fn has_frames(&self, link: SocketId, group: &str) -> bool {
+        (self.0.shared.find_socket(link)).is_some_and(|it| it.has_frames(group.as_bytes()))
+    }
+
+    fn has_backlog(&self) -> bool {
+        self.0.shared.borrower.backlogs().exist()
+    }
+
+    fn find_pressure(&self, link: SocketId, group: String) -> u8 {
+        let backlogs = self.0.shared.borrower.backlogs();
+        let pressure = backlogs.find_pressure(link, &group.into());
+        if pressure != Pressure::None {
+            backlogs.python_waits.store(true, Ordering::SeqCst);
+        }
+        pressure as u8
+    }
+
+    fn take_has_room(&self) -> bool {
+        (self.0.shared.borrower.backlogs().has_room).swap(false, Ordering::SeqCst)
     }
 
     fn find_received_ms(&self, link: SocketId) -> i64 {
@@ -300,6 +355,14 @@ impl DataPath {
         };
         Ok(self.0.adopt(stream, kind, lent.unread.to_vec())?)
     }
+}
+
+/// Copies a frame of Python into one buffer.
+fn concat(buffers: Vec<PyBuffer<u8>>) -> PyResult<Vec<Bytes>> {
+    let buffers = buffers.into_iter().map(Contiguous::new);
+    let buffers = buffers.collect::<PyResult<Vec<_>>>()?;
+    let slices: Vec<_> = buffers.iter().map(Contiguous::as_slice).collect();
+    Ok(vec![slices.concat().into()])
 }
 
 fn duplicate(handle: RawFd) -> PyResult<OwnedFd> {

@@ -8,6 +8,7 @@ pub mod compression;
 pub mod fetch;
 pub mod fields;
 pub mod offset_commit;
+pub mod pieces;
 pub mod produce;
 pub mod ranges;
 pub mod reader;

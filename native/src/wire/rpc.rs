@@ -11,6 +11,7 @@ pub const HEADER_SIZE: usize = 21;
 pub const MAX_FRAME_BYTES: usize = (128 << 20) + 4;
 const RAFT: u8 = 3;
 const BEATS: u8 = 7;
+const PIECE: u8 = 8;
 const APPEND: i64 = 5;
 const APPEND_REPLY: i64 = 6;
 const APPEND_FIELDS: u32 = 7;
@@ -45,6 +46,7 @@ pub struct Reply {
 pub struct Frame<'a> {
     whole: &'a Bytes,
     kind: u8,
+    id: u64,
     crc: u32,
     head: &'a [u8],
     bulk: &'a [u8],
@@ -55,11 +57,12 @@ impl<'a> Frame<'a> {
         let mut fields = Reader(whole);
         fields.take(4)?;
         let kind = fields.read_u8()?;
-        fields.take(8)?;
+        let id = u64::from_be_bytes(fields.take(8)?.try_into().ok()?);
         let head_size = fields.read_u32()? as usize;
         Some(Self {
             whole,
             kind,
+            id,
             crc: fields.read_u32()?,
             head: fields.take(head_size)?,
             bulk: fields.0,
@@ -107,6 +110,15 @@ impl<'a> Frame<'a> {
             replies.push((group, read_reply(message)?));
         }
         rest.is_empty().then_some(replies)
+    }
+
+    pub fn is_piece(&self) -> bool {
+        self.kind == PIECE
+    }
+
+    /// Returns the id of the frame that this piece belongs to, and the piece's bytes.
+    pub fn read_piece(&self) -> Option<(u64, &'a [u8])> {
+        self.is_intact().then_some((self.id, self.bulk))
     }
 
     fn is_intact(&self) -> bool {
@@ -166,7 +178,7 @@ pub fn encode_append(group: &[u8], head: AppendHead, entries: Vec<Bytes>) -> Vec
     message.put_int(0);
     let mut packed = Packed::default();
     packed.put_message(group, message);
-    encode_frame(RAFT, packed, entries)
+    encode_frame(RAFT, 0, packed, entries)
 }
 
 pub fn encode_replies(replies: &[(Bytes, Reply)]) -> Vec<Bytes> {
@@ -183,10 +195,14 @@ pub fn encode_replies(replies: &[(Bytes, Reply)]) -> Vec<Bytes> {
         message.0.as_mut_vec().put_slice(HEALTHY);
         packed.put_message(group, message);
     }
-    encode_frame(BEATS, packed, Vec::new())
+    encode_frame(BEATS, 0, packed, Vec::new())
 }
 
-fn encode_frame(kind: u8, head: Packed, mut bulk: Vec<Bytes>) -> Vec<Bytes> {
+pub fn encode_piece(id: u64, piece: Vec<Bytes>) -> Vec<Bytes> {
+    encode_frame(PIECE, id, Packed::default(), piece)
+}
+
+fn encode_frame(kind: u8, id: u64, head: Packed, mut bulk: Vec<Bytes>) -> Vec<Bytes> {
     let head = head.0.as_slice();
     let (mut crc, mut size) = (crc32c::crc32c(head), head.len());
     for piece in &bulk {
@@ -196,7 +212,7 @@ fn encode_frame(kind: u8, head: Packed, mut bulk: Vec<Bytes>) -> Vec<Bytes> {
     let mut front = Vec::with_capacity(HEADER_SIZE + head.len());
     front.put_u32((HEADER_SIZE - 4 + size) as u32);
     front.put_u8(kind);
-    front.put_u64(0);
+    front.put_u64(id);
     front.put_u32(head.len() as u32);
     front.put_u32(crc);
     front.put_slice(head);

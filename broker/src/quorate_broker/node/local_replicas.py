@@ -85,6 +85,7 @@ class LocalReplicas:
             GroupNames(lambda: self._image.topics_by_id),
             self._is_replaced,
             find_leader=lambda group: self.leaders.get(group).leader_id,
+            find_pressure=peers.backlogs.find_pressure,
         )
         self.manager = ReplicaManager(replica_resources, self)
         self.timeline = Timeline(clock.wall_ms, METADATA_GROUP)

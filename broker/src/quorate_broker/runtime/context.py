@@ -46,6 +46,7 @@ from quorate_broker.interfaces.kafka.request_gate import RequestGate
 from quorate_broker.interfaces.kafka.share.sessions import ShareSessions
 from quorate_broker.interfaces.kafka.topics.recent_deletions import RecentDeletions
 from quorate_broker.interfaces.kafka.transactions.producer_connections import ProducerConnections
+from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.dead_letters import DeadLetters
 from quorate_broker.runtime.coordinators.log_ends import LogEnds
@@ -139,6 +140,14 @@ class NodeContext:
     @property
     def quota_manager(self) -> QuotaManager:
         return self._parts.quota_manager
+
+    @property
+    def backlogs(self) -> Backlogs:
+        return self._parts.peers.backlogs
+
+    def is_backlogged(self, topic_id: uuid.UUID, index: int) -> bool:
+        partition = self._parts.replica_manager.peek(topic_id, index)
+        return partition is not None and partition.state.is_backlogged
 
     @property
     def produce_gate(self) -> RequestGate:

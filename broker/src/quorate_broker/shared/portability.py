@@ -17,6 +17,7 @@ import re
 import resource
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -185,6 +186,38 @@ def set_keepalive_times(connection: socket.socket, timeout_ms: int) -> None:
     for name, value in options.items():
         if hasattr(socket, name):
             connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+class TcpProgress(NamedTuple):
+    """What the kernel knows about the sending side of a connection."""
+
+    bytes_per_s: int
+    """The rate at which congestion control would send now."""
+    acked_bytes: int
+
+
+TCP_INFO = struct.Struct("=104xQ8xQ")
+"""The fields `tcpi_pacing_rate` and `tcpi_bytes_acked` of Linux's `struct tcp_info`."""
+
+
+def read_tcp_progress(connection: socket.socket) -> TcpProgress | None:
+    """Return the progress of a connection, or None if the system does not report it."""
+    if not IS_LINUX:
+        return None
+    try:
+        info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO.size)
+        progress = TcpProgress(*TCP_INFO.unpack(info))
+    except (OSError, struct.error):
+        return None
+    return progress if progress.bytes_per_s else None  # sandboxes such as gVisor report zeros
+
+
+def limit_unsent_bytes(connection: socket.socket, size: int) -> None:
+    """Let the kernel accept data only while fewer than `size` bytes wait to be sent. Unlike a small
+    send buffer, this does not limit the bytes in flight."""
+    if hasattr(socket, "TCP_NOTSENT_LOWAT"):
+        with contextlib.suppress(OSError):
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size)
 
 
 @contextlib.contextmanager

@@ -265,7 +265,10 @@ impl Loan {
 
     fn is_continued_by(&self, append: &Append, now_ms: i64) -> bool {
         let (head, term) = (&append.head, i64::from(self.spec.term));
-        if (head.term, head.prev_term, head.prev_index) != (term, term, self.spec.last_index) {
+        // A leader that asks for the follower's progress may not know of its own loan's last entries.
+        let is_next = head.prev_index == self.spec.last_index
+            || (append.entries.is_empty() && head.prev_index < self.spec.last_index);
+        if (head.term, head.prev_term) != (term, term) || !is_next {
             return false;
         }
         // `segment.ms` cannot be checked until the segment has its first timestamp.
@@ -494,7 +497,7 @@ impl Loan {
     }
 
     /// Calls `send` with each frame for each follower.
-    pub fn replicate(&mut self, now_ms: i64, mut send: impl FnMut(SocketId, Vec<Bytes>)) {
+    pub fn replicate(&mut self, now_ms: i64, mut send: impl FnMut(SocketId, &Bytes, Vec<Bytes>)) {
         let has_entries = self.sent_index < self.spec.last_index;
         let (is_due, commit) = (mem::take(&mut self.is_commit_due), self.settled_index());
         let lacks_commit =
@@ -505,6 +508,7 @@ impl Loan {
             for follower in self.list_followers().iter().filter(|it| lacks_commit(it)) {
                 send(
                     follower.link,
+                    &self.spec.group,
                     encode_append(&self.spec, self.sent_index, Vec::new()),
                 );
             }
@@ -517,14 +521,14 @@ impl Loan {
         self.advance_received();
     }
 
-    fn list_followers(&self) -> &[Follower] {
+    pub fn list_followers(&self) -> &[Follower] {
         match &self.spec.role {
             Role::Leader(leader) => &leader.followers,
             Role::Follower(_) => &[],
         }
     }
 
-    fn send_entries(&mut self, now_ms: i64, mut send: impl FnMut(SocketId, Vec<Bytes>)) {
+    fn send_entries(&mut self, now_ms: i64, mut send: impl FnMut(SocketId, &Bytes, Vec<Bytes>)) {
         if self.list_followers().is_empty() {
             return self.sent_index = self.spec.last_index;
         }
@@ -546,7 +550,8 @@ impl Loan {
                 sent_ms: now_ms,
             });
             let frame = encode_append(&self.spec, prev_index, batches);
-            (self.list_followers().iter()).for_each(|it| send(it.link, frame.clone()));
+            (self.list_followers().iter())
+                .for_each(|it| send(it.link, &self.spec.group, frame.clone()));
         }
     }
 

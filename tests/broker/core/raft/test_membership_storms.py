@@ -436,10 +436,10 @@ def members_change_in_one_step(patch: Patch) -> None:
 
 MUTATIONS: list[tuple[Callable[[Patch], None], int]] = [
     (only_the_next_voters_count, 7),
-    (only_the_outgoing_count, 7),
+    (only_the_outgoing_count, 4),
     (changes_do_not_wait_for_each_other, 57),
-    (lost_logs_are_begun_anew, 0),
-    (members_change_in_one_step, 0),
+    (lost_logs_are_begun_anew, 2),
+    (members_change_in_one_step, 1),
 ]
 
 

@@ -23,13 +23,22 @@ def test_a_probe_waits_for_its_answer() -> None:
     assert progress.next == 10
 
 
-def test_an_unanswered_probe_is_resent_to_a_live_follower() -> None:
+def test_an_unanswered_probe_is_repeated_without_its_entries() -> None:
     progress = Progress(9, 0)
     progress.record_sent(12, 100, 0)
-    progress.allow_resend(150, 149)
+    progress.allow_probe(150, 149)
     assert not progress.may_send(SETTINGS)
-    progress.allow_resend(150, 150)
+    progress.allow_probe(150, 150)
     assert progress.may_send(SETTINGS)
+    assert progress.asks_first
+
+
+def test_the_entries_of_a_probe_stay_in_flight_if_an_earlier_reply_ends_the_probing() -> None:
+    progress = Progress(9, 0)
+    progress.record_sent(12, 100, 0)
+    progress.record_reply(9, 9, 12, 1)
+    progress.start_replicating()
+    assert (progress.next, progress.outstanding_bytes) == (13, 100)
 
 
 def test_the_window_is_bounded_in_messages() -> None:
@@ -71,19 +80,19 @@ def test_a_late_acknowledgement_neither_sends_again_nor_fills_the_window_for_eve
     assert not progress.inflight
 
 
-def test_a_follower_that_received_nothing_for_long_is_stuck() -> None:
+def test_a_follower_that_received_nothing_for_long_is_overdue() -> None:
     progress = replicating()
     progress.record_sent(10, 1, 1_000)
-    assert not progress.is_stuck(500, 1_499)
-    assert progress.is_stuck(500, 1_500)
+    assert not progress.is_overdue(500, 1_499)
+    assert progress.is_overdue(500, 1_500)
 
 
-def test_a_follower_that_makes_progress_is_not_stuck() -> None:
+def test_a_follower_that_makes_progress_is_not_overdue() -> None:
     progress = replicating()
     progress.record_sent(10, 1, 1_000)
     progress.record_sent(11, 1, 1_000)
     progress.record_reply(10, 9, 11, 1_400)
-    assert not progress.is_stuck(500, 1_600)
+    assert not progress.is_overdue(500, 1_600)
 
 
 def test_probing_takes_what_was_in_flight_for_lost() -> None:
@@ -117,9 +126,9 @@ def test_one_chunk_of_a_snapshot_is_in_flight_at_a_time() -> None:
     assert progress.may_send(SETTINGS)
     progress.probe_sent_ms = 100
     assert not progress.may_send(SETTINGS)
-    progress.allow_resend(500, 599)
+    progress.allow_probe(500, 599)
     assert not progress.may_send(SETTINGS)
-    progress.allow_resend(500, 600)
+    progress.allow_probe(500, 600)
     assert progress.may_send(SETTINGS)
 
 
@@ -147,7 +156,7 @@ def test_a_full_disk_gets_one_batch_now_and_then_and_more_while_it_takes_them() 
     progress.pause_while_full(100)
     assert (progress.mode, progress.next, progress.full) == (Mode.PROBE, 10, True)
     assert not progress.may_send(SETTINGS)
-    progress.allow_resend(500, 600)
+    progress.allow_probe(500, 600)
     assert progress.may_send(SETTINGS)
     progress.record_sent(10, 50, 600)
     progress.record_reply(10, 9, 30, 610)

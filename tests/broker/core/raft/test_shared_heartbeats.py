@@ -172,7 +172,7 @@ def test_heartbeats_resume_for_as_long_as_a_follower_lags():
     group = Group()
     group.loans[1].record_lag(True)
     group.run(3_000)
-    assert group.run(SETTINGS.heartbeat_ms + SETTINGS.resend_ms) in (4, 8)
+    assert group.run(SETTINGS.heartbeat_ms + SETTINGS.ask_ms) in (4, 8)
     group.loans[1].record_lag(False)
     group.run(600)
     assert group.run(3_000) == 0

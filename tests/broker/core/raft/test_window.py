@@ -1,26 +1,42 @@
 """The window that the groups of a broker share while their followers catch up."""
 
-from quorate_broker.core.raft.window import EXPIRY_MS, WINDOW_BYTES, CatchUpWindow
+from quorate_broker.core.raft.window import TURN_BYTES, WINDOW_BYTES, SendWindow
+
+
+def fill(woken: list[str]) -> SendWindow:
+    """Returns a window that the group `a` has filled, while `b` and `c` wait."""
+    window = SendWindow(woken.append)
+    window.report(2, "a", WINDOW_BYTES)
+    for group in "bc":
+        assert not window.may_catch_up(2, group)
+        window.report(2, group, 0, is_waiting=True)
+    return window
 
 
 def test_groups_take_turns_and_other_brokers_are_not_affected() -> None:
     woken: list[str] = []
-    window = CatchUpWindow(woken.append)
-    window.report(2, "a", WINDOW_BYTES, 0)
-    assert [window.may_send(2, group) for group in "bc"] == [False, False]
-    assert window.may_send(3, "b")
-    window.report(2, "a", 0, 1)
+    window = fill(woken)
+    assert window.may_catch_up(3, "b")
+    window.report(2, "a", WINDOW_BYTES - TURN_BYTES)
     assert woken == ["b"]
-    assert not window.may_send(2, "a"), "it has to queue behind the others"
-    assert window.may_send(2, "b")
-    window.report(2, "b", 1, 2)
-    window.report(2, "c", 0, 2)
-    assert woken == ["b", "c", "a"]
+    assert not window.may_catch_up(2, "a"), "it has to queue behind the others"
+    assert [window.may_catch_up(2, "b") for _ in range(2)] == [True, False]
+    window.report(2, "b", TURN_BYTES, is_waiting=True)
+    assert woken == ["b"]
+    window.report(2, "a", 0)
+    assert woken == ["b", "c", "b"]
 
 
-def test_a_group_that_no_longer_reports_frees_its_share() -> None:
-    window = CatchUpWindow()
-    window.report(2, "gone", WINDOW_BYTES, 0)
-    for now_ms, expected in ((EXPIRY_MS - 1, False), (EXPIRY_MS, True)):
-        window.report(2, "b", 0, now_ms)
-        assert window.may_send(2, "b") is expected
+def test_a_group_that_is_no_longer_led_passes_on_its_share_and_its_turn() -> None:
+    woken: list[str] = []
+    window = fill(woken)
+    window.release("b")
+    window.release("a")
+    assert woken == ["c"]
+
+
+def test_a_follower_that_commits_depend_on_has_a_limited_reserve() -> None:
+    window = fill([])
+    assert window.has_reserve(2)
+    window.report(2, "b", WINDOW_BYTES)
+    assert not window.has_reserve(2)

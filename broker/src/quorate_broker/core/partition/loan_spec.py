@@ -81,8 +81,8 @@ class Limits(NamedTuple):
     lag_bytes: int
     """How many bytes the local disk or a follower may lag behind."""
     stall_ms: int
-    """Raft's retry interval. A follower counts as lagging if an entry takes longer than this to
-    reach it. The loan ends if an entry takes four times as long to be synced or committed."""
+    """A follower counts as lagging if an entry takes longer than this to reach it. The loan ends if
+    an entry takes four times as long to be synced or committed."""
     idle_ms: int
     """The loan ends after this long without a new entry, so that the idle Raft group can stop its
     heartbeats. This limit does not apply to a group that uses `raft.shared_heartbeats`."""
@@ -161,7 +161,7 @@ def make_limits(log: LogSettings, raft: RaftSettings, block_bytes: int) -> Limit
         long_write_bytes=LONG_WRITE_BYTES,
         append_bytes=raft.append_bytes,
         lag_bytes=2 * raft.inflight_bytes,
-        stall_ms=raft.resend_ms,
+        stall_ms=raft.ask_ms,
         idle_ms=raft.quiesce_after_ms * 3 // 4,
     )
 

@@ -69,6 +69,10 @@ class ReplicaState:
         return self._raft.is_electing
 
     @property
+    def is_backlogged(self) -> bool:
+        return self._raft.is_backlogged
+
+    @property
     def is_transferring(self) -> bool:
         return self._raft.is_transferring
 

@@ -28,6 +28,7 @@ from quorate_broker.core.raft import (
     membership,
     quiescence,
     quorum_recovery,
+    sending,
     shared_heartbeats,
     snapshots,
 )
@@ -447,6 +448,12 @@ class Raft:
         """Whether this member leads, is not transferring leadership, and has room for entries."""
         state = self._state
         return state.leading is not None and state.leading.transferee is None and not self.is_full
+
+    @property
+    def is_backlogged(self) -> bool:
+        """Whether producers have to wait for the connections to the followers."""
+        state = self._state
+        return state.leading is not None and sending.is_backlogged(state, state.leading)
 
     @property
     def is_full(self) -> bool:

@@ -5,7 +5,7 @@
   5.4.2 and figure 8).
 - The leader counts towards the majority only for entries that are on its own disk. It sends entries
   before it has synced them, so that the leader and the followers sync in parallel.
-- Appends are pipelined per follower (`progress`).
+- Appends are pipelined per follower (`progress`), and sent only once (`sending`).
 - If a follower rejects an append, the leader searches backwards one term at a time, as with KRaft's
   diverging epoch. The follower reports the latest term in its log that is not above the append's
   `prev_term`, and the index at which that term ends. The leader looks up where the same term ends
@@ -27,21 +27,18 @@ from collections.abc import Callable, Collection
 import msgspec
 
 from quorate_broker.core.raft import (
-    purges,
     quiescence,
     quorum,
+    sending,
     shared_heartbeats,
     snapshots,
     trust,
-    window,
 )
 from quorate_broker.core.raft.leader_state import LeaderState
 from quorate_broker.core.raft.membership import Membership
 from quorate_broker.core.raft.messages import (
     LOST_VOTES,
-    Append,
     AppendReply,
-    Buffer,
     Heartbeat,
     HeartbeatReply,
     Peer,
@@ -89,6 +86,7 @@ def _remove_departed(state: State, leading: LeaderState) -> None:
     for peer, until_ms in tuple(leading.leaving.items()):
         if state.now_ms >= until_ms or leading.followers[peer].sent_commit >= state.members_index:
             del leading.leaving[peer], leading.followers[peer]
+            state.window.report(peer.node_id, state.group, 0)
 
 
 # ------------------------------------------------------------------------------------------- time
@@ -231,72 +229,15 @@ def list_catching_up(state: State, leading: LeaderState) -> list[Peer]:
 
 
 def replicate(state: State, leading: LeaderState) -> None:
-    """Send every follower its missing entries, as far as its in-flight window allows."""
+    """Send every follower its missing entries, as far as the limits allow."""
     leading.driven_ms = state.now_ms
     slices: dict[int, Slice] = {}  # followers at the same index share a slice
     for peer, follower in leading.followers.items():
-        throttle = choose_throttle(state, leading, follower)
-        if throttle is not None:
-            _send_throttled(state, peer, follower, throttle, slices)
-        else:
-            follower.reading_bytes = 0
-            while follower.may_send(state.settings):
-                if _send_next(state, peer, follower, slices) is None:
-                    break
-        if throttle is not None or follower.window_bytes:
-            is_counted = throttle is not None and state.now_ms < follower.busy_ms + window.EXPIRY_MS
-            follower.window_bytes = follower.outstanding_bytes if is_counted else 0
-            state.window.report(peer.node_id, state.group, follower.window_bytes, state.now_ms)
+        sending.send_missing(state, peer, choose_throttle(state, leading, follower), slices)
     if state.settings.eager_commit:
         for peer, follower in leading.followers.items():
             if follower.sent_commit < min(follower.match, state.commit_index):
                 _send_heartbeat(state, peer, follower, quiesce=False)
-
-
-def _send_throttled(
-    state: State,
-    peer: Peer,
-    follower: Progress,
-    throttle: ReplicationThrottle,
-    slices: dict[int, Slice],
-) -> None:
-    """Sends what the broker's limits allow. A read from disk is paid for in advance, so that its
-    result never has to wait in memory. The next heartbeat retries what the throttle refuses."""
-    while follower.may_send(state.settings):
-        paid = follower.reading_bytes
-        if not paid and not throttle.may_send(state.now_ms):
-            return
-        has_data = follower.next <= state.log.last_index
-        if not paid and has_data and not state.window.may_send(peer.node_id, state.group):
-            return
-        size = _send_next(state, peer, follower, slices)
-        is_reading = size is None and has_data and follower.mode is not Mode.SNAPSHOT
-        follower.reading_bytes = state.settings.append_bytes if is_reading else 0
-        throttle.consume((size or follower.reading_bytes) - paid)
-        if is_reading and not paid:
-            follower.busy_ms = state.now_ms
-        if size is None:
-            return
-
-
-def _send_next(
-    state: State, peer: Peer, follower: Progress, slices: dict[int, Slice]
-) -> int | None:
-    """Send a snapshot chunk, an append or a probe. Returns its size, or None if none was sent."""
-    if snapshots.is_needed(state, follower):
-        assert state.leading is not None
-        state.leading.packed = snapshots.pack(state, state.leading.packed)
-        follower.start_snapshot(state.leading.packed)
-    if follower.mode is Mode.SNAPSHOT:
-        return snapshots.send(state, peer, follower)
-    last_index = state.log.last_index
-    if follower.next <= last_index:
-        return _send_entries(state, peer, follower, slices)
-    if follower.mode is not Mode.PROBE:
-        return None
-    _send_append(state, peer, follower, ())
-    follower.record_sent(last_index, 0, state.now_ms)
-    return 0
 
 
 def choose_throttle(
@@ -312,37 +253,6 @@ def choose_throttle(
         return None
     fresh_ms = _quorum_value(state, leading, lambda other: other.caught_up_ms, state.now_ms)
     return state.throttle if fresh_ms >= oldest_ms else None
-
-
-def _send_entries(
-    state: State, peer: Peer, follower: Progress, slices: dict[int, Slice]
-) -> int | None:
-    """Send entries and return their size in bytes, or None if they are still being read from
-    disk."""
-    first = follower.next
-    piece = slices.get(first)
-    if piece is None or follower.full:
-        limit = 1 if follower.full else state.settings.append_bytes
-        piece = state.log.slice(first, limit)
-        if piece is None:
-            return None
-        slices[first] = piece
-    assert piece.last_index >= first, "a slice has at least one batch"
-    _send_append(state, peer, follower, tuple(piece.batches), first - piece.first_index)
-    size = sum(map(len, piece.batches))
-    follower.record_sent(piece.last_index, size, state.now_ms)
-    return size
-
-
-def _send_append(
-    state: State, peer: Peer, follower: Progress, entries: tuple[Buffer, ...], skip: int = 0
-) -> None:
-    prev_index = follower.next - 1
-    prev_term = state.log.term_at(prev_index) if prev_index >= 0 else 0
-    assert prev_term is not None, "the term before the log's first entry must be known"
-    follower.sent_commit = state.commit_index
-    commit, mark = state.commit_index, purges.find_mark(state.log, entries)
-    state.send(peer, Append(state.term, prev_index, prev_term, commit, entries, skip, mark))
 
 
 def _send_heartbeat(state: State, peer: Peer, follower: Progress, quiesce: bool) -> None:
@@ -371,6 +281,8 @@ def on_append_reply(state: State, sender: Peer, message: AppendReply) -> None:
             follower.pause_while_full(state.now_ms)
         elif follower.mode is Mode.PROBE and message.received >= follower.next - 1:
             follower.start_replicating()
+            if follower.inflight:  # the reply was not for the probe's entries
+                sending.ask(state, sender, follower)
         return
     follower.last_reply_ms = state.now_ms
     if _has_shrunk(follower, message):
@@ -420,12 +332,12 @@ def on_heartbeat_reply(state: State, sender: Peer, message: HeartbeatReply) -> N
     _record_reply(state, follower, message)
     follower.full = message.full
     settings = state.settings
-    resends_early = follower.mode is Mode.PROBE and not (follower.full or message.shared)
-    follower.allow_resend(
-        state.scale(settings.heartbeat_ms if resends_early else settings.resend_ms), state.now_ms
+    asks_early = follower.mode is Mode.PROBE and not (follower.full or message.shared)
+    follower.allow_probe(
+        state.scale(settings.heartbeat_ms if asks_early else settings.ask_ms), state.now_ms
     )
-    if follower.is_stuck(state.scale(settings.resend_ms), state.now_ms):
-        follower.start_probing(max(follower.received, follower.match) + 1)
+    if follower.is_overdue(state.scale(settings.ask_ms), state.now_ms):
+        sending.ask(state, sender, follower)
 
 
 def on_snapshot_reply(state: State, sender: Peer, message: SnapshotReply) -> None:
@@ -438,12 +350,13 @@ def on_snapshot_reply(state: State, sender: Peer, message: SnapshotReply) -> Non
 
 
 def on_disconnected(state: State, leading: LeaderState, peer: Peer) -> None:
-    """Handles a lost connection, which also loses the messages in flight."""
+    """Handles a lost connection, which may have lost some of the messages in flight."""
     follower = leading.followers[peer]
     if follower.mode is Mode.SNAPSHOT:
-        follower.probe_sent_ms = None
+        follower.probe_sent_ms, follower.stale_replies = None, 0
     else:
         follower.start_probing(max(follower.received, follower.match) + 1)
+    follower.asks_first, follower.asks = True, 0
     shared_heartbeats.record_disconnect(state, leading, peer)
 
 

@@ -95,7 +95,8 @@ class RaftLoan:
         if leader is None or leader.has_lagging_follower:
             return False
         followers = leader.followers.values()
-        return len(followers) == len(self.peers) and all(one.is_settled for one in followers)
+        are_done = all(one.is_settled and not one.window_bytes for one in followers)
+        return len(followers) == len(self.peers) and are_done
 
     # -- followers that leave and join
 

@@ -3,13 +3,13 @@
 A follower is in one of three modes:
 
 - PROBE: the leader does not know yet where the logs match. It sends one append and waits for the
-  reply. If only heartbeat replies arrive, it sends the append again.
+  reply. If only heartbeat replies arrive, it repeats the append without its entries.
 - REPLICATE: appends are pipelined. The in-flight window limits their number and total size.
 - SNAPSHOT: the follower needs entries that were deleted, so it gets a snapshot in chunks.
 
 The transitions are:
 
-    PROBE -- accepted --> REPLICATE -- rejected, connection lost, appends lost --> PROBE
+    PROBE -- accepted --> REPLICATE -- rejected, connection lost --> PROBE
     PROBE, REPLICATE -- follower needs deleted entries --> SNAPSHOT -- snapshot installed --> PROBE
 
 A follower has the log on disk up to `match`, and in memory up to `received`. An append stays in the
@@ -28,6 +28,7 @@ from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.settings import RaftSettings
 
 NEVER_MS = -(2**62)
+SILENT_HEARTBEATS = 3
 
 
 class Mode(Enum):
@@ -59,7 +60,10 @@ class Progress:
 
     __slots__ = (
         "acked_heartbeat_ms",
-        "busy_ms",
+        "asks",
+        "asks_first",
+        "awaits_turn",
+        "catch_up_index",
         "caught_up_ms",
         "confirm_after_ms",
         "full",
@@ -78,12 +82,14 @@ class Progress:
         "packed",
         "position",
         "probe_bytes",
+        "probe_index",
         "probe_sent_ms",
         "quiesced",
         "reading_bytes",
         "received",
         "sent_commit",
         "sharing",
+        "stale_replies",
         "unanswered",
         "window_bytes",
     )
@@ -97,12 +103,23 @@ class Progress:
         """The last commit index that was sent to the follower."""
         self.probe_sent_ms: int | None = None
         """When the unanswered probe was sent."""
+        self.probe_index = -1
+        """The last index of the entries in the unanswered probe."""
+        self.asks_first = False
+        """Whether the next probe or chunk is empty, because the follower may get its content from
+        an earlier one."""
+        self.asks = 0
+        """The number of empty messages since the follower last made progress."""
+        self.stale_replies = 0
+        """How many more replies may arrive to questions about an earlier chunk of the snapshot."""
         self.inflight: deque[tuple[int, int]] = deque()  # (last index, bytes)
         self.inflight_bytes = self.probe_bytes = 0
         self.reading_bytes = 0
-        """What the throttle has granted for entries that are still being read from disk."""
-        self.busy_ms = now_ms
-        """When the leader last sent entries, or began to read them."""
+        """What the limits have granted for entries that are still being read from disk."""
+        self.catch_up_index = -1
+        """The end of the last append that began with a committed entry."""
+        self.awaits_turn = False
+        """Whether the group waits for room in the `window`."""
         self.window_bytes = 0
         """The bytes that were last reported to `window`."""
         self.last_reply_ms = now_ms
@@ -163,14 +180,33 @@ class Progress:
     @property
     def outstanding_bytes(self) -> int:
         """The size of the entries that are being read, or are sent but not acknowledged."""
-        is_probing = self.mode is Mode.PROBE and self.probe_sent_ms is not None
-        return self.reading_bytes + self.inflight_bytes + (self.probe_bytes if is_probing else 0)
+        return self.reading_bytes + self.inflight_bytes + self.probe_bytes
+
+    @property
+    def is_in_window(self) -> bool:
+        return self.awaits_turn or self.window_bytes > 0
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether the replica answers no heartbeats, for example because it has failed."""
+        return self.unanswered >= SILENT_HEARTBEATS
+
+    def record_probe(self, last_index: int, size: int, now_ms: int) -> None:
+        """Records a probe or a snapshot chunk, which has to be answered before the next one."""
+        if self.asks_first:
+            self.asks += 1
+        else:
+            self.probe_index, self.probe_bytes = last_index, size
+        self.probe_sent_ms, self.asks_first = now_ms, True
+
+    def record_ask(self, now_ms: int) -> None:
+        self.last_advance_ms = now_ms
+        self.asks += 1
 
     def record_sent(self, last_index: int, size: int, now_ms: int) -> None:
         """Record that the entries from `next` to `last_index` were sent."""
-        self.busy_ms = now_ms
         if self.mode is Mode.PROBE:
-            self.probe_sent_ms, self.probe_bytes = now_ms, size
+            self.record_probe(last_index, size, now_ms)
             return
         if self.received >= self.next - 1:
             self.last_advance_ms = now_ms
@@ -184,7 +220,7 @@ class Progress:
             raise ContradictionError("a follower cannot have more than its leader")
         self.last_reply_ms = now_ms
         if received != self.received:  # `received` decreases if the follower has restarted
-            self.received = received
+            self.received, self.asks = received, 0
             self.last_advance_ms = now_ms
         if match > self.match:
             self.match = match
@@ -208,11 +244,20 @@ class Progress:
         self.mark = (self.mark[0], max(self.mark[1], at_ms))
 
     def start_replicating(self) -> None:
-        """Start to pipeline appends, because the follower has accepted the probe."""
+        """Start to pipeline appends, because the logs match. A reply to an earlier append shows
+        that too, and the probe's entries are then still in flight."""
         self.mode = Mode.REPLICATE
-        self.probe_sent_ms = None
         self.next = max(self.received, self.match) + 1
+        probe = self.probe_index, self.probe_bytes
+        self.end_probe()
+        if probe[0] >= self.next and probe[1]:
+            self.record_sent(*probe, self.last_reply_ms)
         self.last_advance_ms = self.last_reply_ms
+
+    def end_probe(self) -> None:
+        """Records that the last probe or chunk has arrived or was dropped."""
+        self.probe_sent_ms, self.probe_index, self.probe_bytes = None, -1, 0
+        self.asks_first, self.asks = False, 0
 
     def start_probing(self, next_index: int) -> None:
         """Search from `next_index` for the index where the logs match. Messages in flight count as
@@ -221,7 +266,7 @@ class Progress:
         self.mode = Mode.PROBE
         self.packed = None
         self.next = next_index
-        self.probe_sent_ms = None
+        self.end_probe()
         self.inflight.clear()
         self.inflight_bytes = 0
 
@@ -240,20 +285,20 @@ class Progress:
         first reply, and the leader then skips that part."""
         self.mode = Mode.SNAPSHOT
         self.packed = packed
-        self.position = 0
-        self.probe_sent_ms = None
+        self.position = self.stale_replies = 0
+        self.end_probe()
         self.inflight.clear()
         self.inflight_bytes = 0
 
-    def allow_resend(self, pause_ms: int, now_ms: int) -> None:
-        """Allow resending a probe or snapshot chunk that has been unanswered for `pause_ms`."""
+    def allow_probe(self, pause_ms: int, now_ms: int) -> None:
+        """Allow the next probe or snapshot chunk if the last one was sent `pause_ms` ago."""
         if self.probe_sent_ms is not None and now_ms - self.probe_sent_ms >= pause_ms:
             self.probe_sent_ms = None
 
-    def is_stuck(self, resend_ms: int, now_ms: int) -> bool:
-        """Whether appends seem lost: the follower has confirmed none of them for `resend_ms`."""
+    def is_overdue(self, ask_ms: int, now_ms: int) -> bool:
+        """Whether the follower has confirmed none of the appends in flight for `ask_ms`."""
         return (
             self.mode is Mode.REPLICATE
             and self.received < self.next - 1
-            and now_ms - self.last_advance_ms >= resend_ms
+            and now_ms - self.last_advance_ms >= ask_ms
         )

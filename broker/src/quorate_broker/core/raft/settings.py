@@ -15,8 +15,9 @@ class RaftSettings:
     no vote for `election_min_ms` after each message from its leader.
     """
     election_max_ms: int = 1_500
-    resend_ms: int = 500
-    """The leader sends entries again if a live follower has not received them within this time."""
+    ask_ms: int = 500
+    """If a live follower has not received entries within this time, the leader asks whether they
+    were dropped (`sending`)."""
     lag_ms: int = 10_000
     """A replica is in sync if it was caught up with the leader within this time
     (`replica.lag.time.max.ms`)."""

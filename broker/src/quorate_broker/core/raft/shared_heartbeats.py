@@ -9,8 +9,7 @@ needed:
     the follower ...                          gets a heartbeat
     is settled, or its broker is unreachable  never
     lacks the commit index, or recovers       at the usual interval
-    has entries in flight                     when the entries may have been lost
-    does not answer                           at intervals that double
+    awaits entries, or does not answer        at intervals that double
     has lost its connection                   when its broker has returned (`resume`)
     declines (an older version)               at the usual interval, until the group is quiescent
 
@@ -108,13 +107,19 @@ def find_heartbeat_ms(state: State, leading: LeaderState, peer: Peer) -> int:
         return FOREVER_MS
     if not follower.unanswered and _is_urgent(state, leading, peer, follower):
         return follower.heartbeat_ms
-    doublings = min(max(follower.unanswered - 1, 0), MAX_DOUBLINGS)
-    wait_ms = state.scale(state.settings.resend_ms) << doublings
+    doublings = (
+        MAX_DOUBLINGS if follower.awaits_turn else max(follower.unanswered - 1, follower.asks)
+    )
+    wait_ms = state.scale(state.settings.ask_ms) << min(doublings, MAX_DOUBLINGS)
     return min(follower.heartbeat_ms + min(wait_ms, MAX_WAIT_MS), FOREVER_MS)
 
 
 def _is_urgent(state: State, leading: LeaderState, peer: Peer, follower: Progress) -> bool:
-    if follower.sharing is not Sharing.AGREED or follower.nonce:
+    if follower.sharing is not Sharing.AGREED:
+        return True
+    if follower.is_in_window:  # its turn or its acknowledgement will drive the group
+        return False
+    if follower.nonce:
         return True
     if peer in leading.lent_followers or leading.transferee is not None:
         return False

@@ -4,7 +4,8 @@ A snapshot replaces everything before the log's first entry (`RaftLog.pack`), an
 with the log. The log's entries follow later, as normal appends. The leader sends the snapshot one
 chunk at a time, and the follower replies with the number of bytes received. The transfer can
 therefore resume after a lost chunk or connection, and even under a new leader that has the same
-snapshot. The follower installs the snapshot when it is complete and its checksum is valid.
+snapshot. If a reply is late, the leader asks with an empty chunk, which queues behind the full one.
+The follower installs the snapshot when it is complete and its checksum is valid.
 
 A follower that is new or has lost its log always gets a snapshot, even if no entries were deleted.
 Only the snapshot contains the group's initial members and the initial producer state.
@@ -47,18 +48,18 @@ def send(state: State, peer: Peer, follower: Progress) -> int:
     """Send the next chunk, and return its size in bytes."""
     packed, at = follower.packed, follower.position
     assert packed is not None, "a follower in SNAPSHOT mode must have a snapshot"
-    piece = packed.content[at : at + state.settings.piece_bytes]
+    piece = b"" if follower.asks_first else packed.content[at : at + state.settings.piece_bytes]
     total = len(packed.content)
     state.send(peer, Snapshot(state.term, packed.index, packed.term, at, total, packed.crc, piece))
-    follower.probe_sent_ms = state.now_ms
+    follower.record_probe(-1, len(piece), state.now_ms)
     return len(piece)
 
 
 def on_reply(state: State, follower: Progress, message: SnapshotReply) -> None:
     """Records how many bytes the follower has.
 
-    If the reply shows no progress, the chunk is resent only after a delay, because a duplicate
-    reply must not start a second stream of chunks.
+    The chunk is sent again only if the answer to an empty chunk shows no progress. Replies do not
+    say which message they answer, so the leader counts those that earlier questions may still get.
     """
     follower.last_reply_ms = state.now_ms
     packed = follower.packed
@@ -69,7 +70,13 @@ def on_reply(state: State, follower: Progress, message: SnapshotReply) -> None:
         follower.has_snapshot = True
         return
     if message.position > follower.position:
-        follower.probe_sent_ms = None
+        follower.stale_replies += follower.asks
+        follower.end_probe()
+    elif follower.stale_replies:
+        follower.stale_replies -= 1
+    elif follower.asks:
+        follower.stale_replies = follower.asks - 1
+        follower.end_probe()
     follower.position = message.position
 
 

@@ -31,7 +31,7 @@ from quorate_broker.core.raft.ports import RaftLog, RandomSource
 from quorate_broker.core.raft.progress import NEVER_MS
 from quorate_broker.core.raft.settings import RaftSettings
 from quorate_broker.core.raft.throttle import ReplicationThrottle
-from quorate_broker.core.raft.window import CatchUpWindow
+from quorate_broker.core.raft.window import SendWindow
 
 
 class Role(Enum):
@@ -65,7 +65,7 @@ class GroupMember:
     """The basis of `shared_heartbeats`. Without it, the group sends its own heartbeats."""
     queues_elections: bool = False
     """Whether an election that is due waits for `Raft.take_turn`."""
-    window: CatchUpWindow = field(default_factory=CatchUpWindow, compare=False)
+    window: SendWindow = field(default_factory=SendWindow, compare=False)
     """Like `throttle`, it is shared by the groups of a broker."""
 
 
@@ -283,6 +283,7 @@ class State:
             raise ContradictionError(f"two leaders in term {term}")
         if self.role is Role.LEADER:
             self.restart_timer()
+            self.window.release(self.group)
         self.become(Role.FOLLOWER)
         self.leader = leader
         self.leading = None

@@ -121,6 +121,7 @@ class DataPath:
             lambda: bool(self._partitions),
             self._schedule_round,
         )
+        self._mesh.backlogs.has_lent_backlog = self._path.has_backlog
         self._links: dict[int, Peer] = {}
         """The broker at the other end of each lent connection between brokers."""
         self._health = parts.replica_manager.health
@@ -362,6 +363,8 @@ class DataPath:
         for ended in self._path.take_ended_writes():
             self._end_write(ended)
         self._sockets.deliver(received)
+        if self._path.take_has_room():
+            self._mesh.backlogs.announce_room()
 
     def _apply(self, reports: list[Report]) -> None:
         """Apply the reports to their replicas. The resulting I/O and failures are handled only

@@ -27,6 +27,7 @@ class Liveness:
         scheduler.subtract_pause(now_ms)
         scheduler.health.tick_due_ms = now_ms + self.interval_ms
         peers.send_heartbeats()
+        peers.backlogs.adjust(now_ms)
         frames_ms = peers.find_last_frames_ms()
         usable = frames_ms.keys() - self._parts.leaders.hung
         since_ms = now_ms - self._timeout_ms * scheduler.health.timeout_factor

@@ -46,7 +46,7 @@ from quorate_broker.core.raft.messages import HardState, Message, Peer
 from quorate_broker.core.raft.settings import RaftSettings
 from quorate_broker.core.raft.state import FOREVER_MS
 from quorate_broker.core.raft.throttle import ReplicationThrottle
-from quorate_broker.core.raft.window import CatchUpWindow
+from quorate_broker.core.raft.window import Pressure, SendWindow
 from quorate_broker.runtime.events.event_log import EventLog, Kind
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP as METADATA_GROUP
 from quorate_broker.runtime.replicas.group_names import METADATA_TOPIC as METADATA_TOPIC
@@ -94,6 +94,7 @@ class ReplicaResources:
     is_replaced: Callable[[Peer], bool] = lambda _: False
     find_leader: Callable[[str], int] = lambda _: NO_LEADER
     """Returns the broker that has last claimed to lead a group."""
+    find_pressure: Callable[[int, str], Pressure] = lambda _, __: Pressure.NONE
 
 
 class ReplicaListener(Protocol):
@@ -159,7 +160,7 @@ class ReplicaManager:
 
     def __init__(self, parts: ReplicaResources, listener: ReplicaListener) -> None:
         self._parts = parts
-        self._window = CatchUpWindow(self._kick)
+        self._window = SendWindow(self._kick, parts.find_pressure)
         self._listener = listener
         self._random = random.Random(parts.random.getrandbits(128))
         """The source of the election timeouts. `parts.random` needs a system call for each one."""
@@ -378,6 +379,7 @@ class ReplicaManager:
         if partition is not None:
             self.scheduler.remove(partition)
             partition.close()
+            self._window.release(group)
             self._report_driven(partition)
             await partition.settled()
             await self._close_logs(partition)

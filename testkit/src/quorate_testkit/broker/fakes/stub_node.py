@@ -51,6 +51,7 @@ from quorate_broker.interfaces.kafka.request_gate import RequestGate
 from quorate_broker.interfaces.kafka.share.sessions import ShareSessions
 from quorate_broker.interfaces.kafka.topics.recent_deletions import RecentDeletions
 from quorate_broker.interfaces.kafka.transactions.producer_connections import ProducerConnections
+from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.runtime.security.authentication import Authentication
 from quorate_broker.shared import config
 from quorate_broker.shared.clock import new_uuid
@@ -363,6 +364,8 @@ class StubNode:
         self.authorizer: Authorizer = AllowAll()
         self.quota_manager = QuotaManager()
         self.produce_gate, self.election_gate = RequestGate(), RequestGate()
+        self.backlogs = Backlogs({})
+        self.backlogged: set[tuple[uuid.UUID, int]] = set()
         self.authenticator = Authentication(
             lambda: self.image.credentials, self.clock, random.Random(1), _run_at_once
         )
@@ -400,6 +403,9 @@ class StubNode:
     @property
     def image(self) -> Image:
         return self._machine.image
+
+    def is_backlogged(self, topic_id: uuid.UUID, index: int) -> bool:
+        return (topic_id, index) in self.backlogged
 
     def partition(
         self, topic_id: uuid.UUID, index: int, *, refresh: bool = True

@@ -18,6 +18,7 @@ from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft import encoding
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.features.registry.schemas.engine import InProcessEngine
+from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.peers import Handler, PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer
@@ -88,6 +89,7 @@ class End:
         self.me = me
         self.cluster_id = ""
         self.tls = None
+        self.backlogs = Backlogs({})
         self.handler = handler
         self.retired: frozenset[Peer] = frozenset()
         self.timeline = Timeline()

@@ -18,6 +18,7 @@ from quorate_broker.core.metadata.membership.starts import Timeline
 from quorate_broker.core.partition.partition import AppendResult, Partition
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.core.wire import batch
+from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.peers import Handler, PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer
@@ -63,6 +64,7 @@ class NoPeers:
         self.me = me
         self.cluster_id = ""
         self.tls = None
+        self.backlogs = Backlogs({})
         self.forked: frozenset[int] = frozenset()
 
     async def run(self, seeds: Mapping[int, tuple[str, int]], ready: asyncio.Event) -> None:

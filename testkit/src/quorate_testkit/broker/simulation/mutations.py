@@ -23,7 +23,15 @@ from quorate_broker.core.metadata.membership import quorum_loss
 from quorate_broker.core.partition.first_batches import FirstBatches
 from quorate_broker.core.partition.producers import ProducerTable, Written
 from quorate_broker.core.partition.replica import Replica
-from quorate_broker.core.raft import changes, election, following, leading, membership, progress
+from quorate_broker.core.raft import (
+    changes,
+    election,
+    following,
+    leading,
+    membership,
+    progress,
+    sending,
+)
 from quorate_broker.core.raft.core import Raft
 from quorate_broker.core.raft.leader_state import LeaderState
 from quorate_broker.core.raft.membership import VoterSets
@@ -252,6 +260,26 @@ def any_survivor_goes_on_without_a_majority(patch: Patch) -> None:
     patch.setattr(quorum_loss, "log_position", lambda held: (-held.last_term, -held.last_index))
 
 
+def late_appends_are_sent_again(patch: Patch) -> None:
+    """An append that waits in a queue counts as lost."""
+
+    def ask(state: State, peer: Peer, follower: progress.Progress) -> None:
+        follower.start_probing(max(follower.received, follower.match) + 1)
+
+    patch.setattr(sending, "ask", ask)
+
+
+def late_probes_are_sent_again(patch: Patch) -> None:
+    """So does a probe, or a chunk of a snapshot."""
+    original = progress.Progress.allow_probe
+
+    def allow_probe(follower: progress.Progress, pause_ms: int, now_ms: int) -> None:
+        original(follower, pause_ms, now_ms)
+        follower.asks_first &= follower.probe_sent_ms is not None
+
+    patch.setattr(progress.Progress, "allow_probe", allow_probe)
+
+
 def log_that_begins_anew_takes_what_fits(patch: Patch) -> None:
     """Appends are accepted from the first entry on, without the founding membership."""
 
@@ -301,6 +329,8 @@ CORE: tuple[Mutation, ...] = (
     one_of_many_votes_like_one_of_two,
     any_survivor_goes_on_without_a_majority,
     log_that_begins_anew_takes_what_fits,
+    late_appends_are_sent_again,
+    late_probes_are_sent_again,
 )
 
 

@@ -5,20 +5,24 @@ stream, but not between the two. A connection belongs to an incarnation: a node 
 another disk receives nothing that was sent to the previous one. A reset loses the messages in
 flight in one direction and is reported to both ends. A duplicate arrives separately, as if an old
 and a new connection had both delivered it. Losing messages within a stream is worse than TCP, and
-Raft must tolerate it. A blocked direction drops messages without an error. Messages are sent
-encoded, so that nodes share no memory.
+Raft must tolerate it. A blocked direction drops messages without an error. While there are faults,
+a link may have a limited rate, and messages then wait in its queue. Messages are sent encoded, so
+that nodes share no memory.
 """
 
 from __future__ import annotations
 
+import functools
 import random
 from collections import Counter
 from collections.abc import Callable
 
 from quorate_broker.core.raft import encoding
 from quorate_broker.core.raft.messages import Append, Message, Peer, Snapshot
-from quorate_testkit.broker.simulation.clock import Scheduler
+from quorate_testkit.broker.simulation.clock import Event, Scheduler
+from quorate_testkit.broker.simulation.narrow_link import NarrowLink
 from quorate_testkit.broker.simulation.options import Options
+from quorate_testkit.broker.simulation.repeats import Repeats
 
 Deliver = Callable[[Peer, Peer, Message], None]
 Lost = Callable[[int, int], None]
@@ -37,6 +41,8 @@ class Network:
         self.deliver: Deliver = _nobody
         self.lost: Lost = _nobody
         self.sent: Counter[Peer] = Counter()
+        self.repeats = Repeats(checks_chunks=not options.duplicate)
+        self._narrow: dict[tuple[int, int], NarrowLink] = {}
         self._scheduler = scheduler
         self._dice = dice
         self._options = options
@@ -55,18 +61,33 @@ class Network:
         if self.is_faulty and dice.random() < options.loss:
             self._seen["message lost"] += 1
             return
+        if isinstance(message, Append | Snapshot):
+            self.repeats.record_sent(sender.node_id, to, message)
         head, entries = encoding.encode(message)
-        bulk = b"".join(entries)
-        stream = (*link, isinstance(message, Append | Snapshot))
+        bulk, is_bulk = b"".join(entries), isinstance(message, Append | Snapshot)
+        arrive = functools.partial(
+            self._arrive, (sender, to), self._connection.get(link, 0), head, bulk
+        )
+        if link not in self._narrow:
+            self._narrow[link] = NarrowLink(self._scheduler, self._find_rate)
+        carry = functools.partial(self._carry, link, is_bulk, self._scheduler.now_us, arrive)
+        self._narrow[link].send(is_bulk, len(head) + len(bulk), carry)
+
+    def _find_rate(self) -> int:
+        return self._options.link_bytes_per_s if self.is_faulty else 0
+
+    def _carry(self, link: tuple[int, int], is_bulk: bool, sent_us: int, arrive: Event) -> None:
+        self._seen["message queued for a second"] += self._scheduler.now_us - sent_us > 1_000_000
+        stream = (*link, is_bulk)
         arrival_us = max(self._delay_us(), self._arrival_us.get(stream, 0))
         if self.is_faulty and arrival_us < self.clogged.get(link, 0):
             self._seen["message held up"] += 1
             arrival_us = self.clogged[link]
         self._arrival_us[stream] = arrival_us
-        self._carry((sender, to), arrival_us, head, bulk)
-        if self.is_faulty and dice.random() < options.duplicate:
+        self._scheduler.at(arrival_us, arrive)
+        if self.is_faulty and self._dice.random() < self._options.duplicate:
             self._seen["message duplicated"] += 1
-            self._carry((sender, to), self._delay_us() + dice.randint(0, 50_000), head, bulk)
+            self._scheduler.at(self._delay_us() + self._dice.randint(0, 50_000), arrive)
 
     def send_heartbeat(self, sender: int, to: int, on_arrival: Callable[[], None]) -> None:
         """Sends a frame without a Raft message on the control connection."""
@@ -83,18 +104,14 @@ class Network:
         self._scheduler.at(self._delay_us(), lambda: self.lost(sender, to))
         self._scheduler.at(self._delay_us(), lambda: self.lost(to, sender))
 
-    def _carry(self, ends: tuple[Peer, Peer], arrival_us: int, head: bytes, bulk: bytes) -> None:
-        link = ends[0].node_id, ends[1].node_id
-        connection = self._connection.get(link, 0)
-
-        def arrive() -> None:
-            cut = connection != self._connection.get(link, 0)
-            if cut or (self.is_faulty and link in self.blocked):
-                self._seen["message swallowed"] += 1
-                return
-            self.deliver(*ends, encoding.decode(head, memoryview(bulk)))
-
-        self._scheduler.at(arrival_us, arrive)
+    def _arrive(self, ends: tuple[Peer, Peer], connection: int, head: bytes, bulk: bytes) -> None:
+        link, message = (ends[0].node_id, ends[1].node_id), encoding.decode(head, memoryview(bulk))
+        self.repeats.record_gone(link[0], ends[1], message)
+        cut = connection != self._connection.get(link, 0)
+        if cut or (self.is_faulty and link in self.blocked):
+            self._seen["message swallowed"] += 1
+            return
+        self.deliver(*ends, message)
 
     def _delay_us(self) -> int:
         options = self._options

@@ -95,6 +95,8 @@ class Options:
     """Whether most processes lend the ends of their logs to the native data path."""
     journals: bool = False
     """Whether the native data path syncs short writes in the append journal."""
+    link_bytes_per_s: int = 0
+    """The rate of each link while there are faults, or 0 for no limit."""
 
     def describe(self) -> str:
         """Returns all options in one line, since a code change can alter what a seed draws."""
@@ -176,6 +178,9 @@ def _add_younger(options: Options, younger: random.Random) -> Options:
         short=younger.choice((0.0, 0.0, 0.02, 0.2)),
     )
     options = replace(options, loses_majority=younger.random() < 0.2)
+    if younger.random() < 0.25:  # about as much as the clients write, or less
+        rate = 3_000 + options.record_bytes * younger.choice((5, 20, 100))
+        options = replace(options, link_bytes_per_s=rate)
     if has_two:  # neither voter can lead alone, so corruption is the main risk
         return replace(options, nodes=2, rot=4, scrub=2, segment_bytes=1_000)
     return options

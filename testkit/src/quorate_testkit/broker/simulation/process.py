@@ -159,6 +159,7 @@ class Process:
         self.later(self._host.sync_us() // 4, verify)
 
     def deliver(self, sender: Peer, message: Message) -> None:
+        self._world.network.repeats.record_reply(self._node, sender.node_id, message)
         try:
             self.replica.receive(sender, message, self._host.clock.monotonic_ms())
         except (OSError, CorruptLogError) as error:
@@ -166,6 +167,7 @@ class Process:
         self.drive()
 
     def peer_lost(self, node: int) -> None:
+        self._world.network.repeats.excuse(self._node, node)
         self.replica.peer_lost(node, self._host.clock.monotonic_ms())
         self.drive()
 

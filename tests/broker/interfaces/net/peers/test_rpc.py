@@ -13,7 +13,7 @@ from quorate_broker.interfaces.net.peers.rpc import FrameReader, Kind
 
 FRAMES = st.lists(
     st.tuples(
-        st.sampled_from(list(Kind)),
+        st.sampled_from([kind for kind in Kind if kind is not Kind.PIECE]),
         st.integers(0, 2**64 - 1),
         st.binary(max_size=200),
         st.lists(st.one_of(st.binary(max_size=300), st.just(b"x" * 300_000)), max_size=3),

@@ -20,7 +20,7 @@ from quorate_broker.core.wire.messages import produce
 from quorate_broker.interfaces.kafka import current_leaders, elections
 from quorate_broker.interfaces.kafka.context import AppendResult, Call, Pending, Result
 from quorate_broker.interfaces.kafka.failures import CloseConnection
-from quorate_broker.interfaces.kafka.produce import transactional_produce
+from quorate_broker.interfaces.kafka.produce import backpressure, transactional_produce
 from quorate_broker.interfaces.kafka.produce.context import ProduceContext
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
@@ -47,6 +47,12 @@ def handle(
     """Append the batches. The response waits for the appends, and is None with acks=0."""
     if request.acks not in (-1, 0, 1):
         return failed(call, request, ErrorCode.INVALID_REQUIRED_ACKS)
+    return backpressure.handle(context, request, functools.partial(_begin, context, call, request))
+
+
+def _begin(
+    context: ProduceContext, call: Call, request: produce.ProduceRequest
+) -> Result[produce.ProduceResponse | None]:
     if request.transactional_id is None:
         return _append_all(context, call, request, {})
     append = functools.partial(_append_all, context, call, request)

@@ -35,9 +35,10 @@ MIN_VERSION = 1
 VERSION = 4
 """Version 1 sends one Raft message per frame. In version 2, several small messages may share a
 frame (`Kind.BEATS`). In version 3, replies to appends may use the bulk connection. In
-version 4, the bulk connection carries heartbeats."""
+version 4, the bulk connection carries heartbeats, and long frames in pieces."""
 REPLIES_ON_BULK_SINCE = 3
 BULK_HEARTBEATS_SINCE = 4
+PIECES_SINCE = 4
 PADDING = (bytes(10_000),)
 """The bulk of HELLO and WELCOME. It fills a jumbo frame, so a link that drops large packets never
 connects. Such a link would carry a leader's heartbeats, but none of its records."""

@@ -28,11 +28,12 @@ from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequen
 import msgspec
 
 from quorate_broker.core.metadata.membership.starts import History, Timeline
-from quorate_broker.core.raft import encoding
-from quorate_broker.core.raft.messages import Message, Peer
+from quorate_broker.core.raft import encoding, sending
+from quorate_broker.core.raft.messages import Append, Message, Peer
 from quorate_broker.interfaces.net.lent_sockets import LentSockets
 from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.acceptor import PeerAcceptor
+from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.dialer import PeerDialer
 from quorate_broker.interfaces.net.peers.handshake import (
@@ -76,6 +77,7 @@ class Mesh:
         self._checked_ms = clock.monotonic_ms()
         self._local = LocalPeer(me, boot=f"{source.getrandbits(64):x}")
         self._registry = PeerRegistry(clock)
+        self.backlogs = Backlogs(self._registry.remotes)
         self._client = RpcClient()
         self._relay = Relay(self._local, self._registry, handler, self._ask, clock, source)
         self._server = RpcServer(self._relay.on_request)
@@ -237,14 +239,19 @@ class Mesh:
         if remote is None:
             return
         head, bulk = encoding.encode(message)
-        connection = remote.bulk if bulk else remote.control
+        is_ordered = bool(bulk) or type(message) is Append  # see `raft.sending`
+        connection = remote.bulk if is_ordered else remote.control
         if connection is None or connection.protocol is None or connection.peer != to:
             return
         packed = RaftHead(group, head)
-        if not bulk and connection.version >= 2:
+        if not is_ordered and connection.version >= 2:
             connection.protocol.send_small(packed)
+            return
+        frame = rpc.encode(Kind.RAFT, 0, msgspec.msgpack.encode(packed), bulk)
+        if is_ordered:
+            connection.protocol.send_in_turn(group, sending.is_catch_up(message), frame)
         else:
-            connection.protocol.send(rpc.encode(Kind.RAFT, 0, msgspec.msgpack.encode(packed), bulk))
+            connection.protocol.send(frame)
 
     def broadcast(self, body: bytes) -> None:
         frame = rpc.encode(Kind.SOFT, 0, body)

@@ -18,6 +18,7 @@ from typing import Protocol
 from quorate_broker.core.metadata.membership.starts import History, Timeline
 from quorate_broker.core.metadata.records import Start
 from quorate_broker.core.raft.messages import Message, Peer
+from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.handshake import Introduction
 from quorate_broker.interfaces.net.peers.peer_tls import PeerTls
@@ -70,6 +71,7 @@ class Peers(Protocol):
 
     cluster_id: str
     """The cluster's id, which `set_cluster` sets. It is empty until this broker is a member."""
+    backlogs: Backlogs
 
     @property
     def me(self) -> Peer: ...

@@ -1,8 +1,8 @@
 """The framing of the inter-broker protocol. Each frame has this layout:
 
     u32 length   the number of bytes after this field
-    u8  kind     HELLO, WELCOME, RAFT, REQUEST, RESPONSE, SOFT, BEATS
-    u64 id       correlation id of a request and its response, otherwise 0
+    u8  kind     HELLO, WELCOME, RAFT, REQUEST, RESPONSE, SOFT, BEATS, PIECE
+    u64 id       correlation id of a request and its response, or of a frame's pieces; otherwise 0
     u32 head     length of the msgpack head
     u32 crc      CRC-32C of head and bulk (a batch's own CRC covers neither offset nor epoch)
     head         msgpack
@@ -15,7 +15,8 @@ connection, TCP keepalive and TCP_USER_TIMEOUT detect this within `DEAD_PEER_TIM
 
 Each received frame gets its own buffer, because the log cache keeps references to its record
 batches. All small Raft messages that are sent to one broker in one turn (iteration) of the event
-loop share a BEATS frame, whichever Raft group they belong to. Read next: `peer_connections`.
+loop share a BEATS frame, whichever Raft group they belong to. Appends wait for their turn in a
+`send_queue`, which may cut a frame into PIECE frames. Read next: `peer_connections`.
 """
 
 from __future__ import annotations
@@ -30,7 +31,11 @@ from typing import TYPE_CHECKING, NamedTuple
 import crc32c
 import msgspec
 
+from quorate_broker.core.raft.window import Pressure
 from quorate_broker.interfaces.net.lent_sockets import LentSocket, LentSockets
+from quorate_broker.interfaces.net.peers.pace import LinkMeter, Pace
+from quorate_broker.interfaces.net.peers.pieces import Pieces
+from quorate_broker.interfaces.net.peers.send_queue import SendQueue
 from quorate_broker.shared import portability
 from quorate_broker.shared.tcp import writing
 
@@ -43,6 +48,8 @@ MAX_FRAME = 128 * 1024 * 1024
 MAX_HANDSHAKE_FRAME = 64 * 1024
 DEAD_PEER_TIMEOUT_MS = 5_000
 MAX_UNSENT = 64 * 1024 * 1024
+MAX_QUEUED = 128 * 1024 * 1024
+"""Further appends are dropped. `pace` keeps a queue far below this size."""
 MAX_SMALL = 1_024
 """The maximum number of messages in one BEATS frame."""
 _SCRATCH = 256 * 1024
@@ -58,6 +65,7 @@ class Kind(enum.IntEnum):
     RESPONSE = 5
     SOFT = 6
     BEATS = 7
+    PIECE = 8
 
 
 class RaftHead(msgspec.Struct, frozen=True, array_like=True):
@@ -94,6 +102,10 @@ def encode(kind: Kind, correlation: int, head: bytes, bulk: Sequence[Buffer] = (
     return [_HEADER.pack(length, kind, correlation, len(head), crc), head, *bulk]
 
 
+def encode_piece(frame_id: int, piece: Sequence[Buffer]) -> list[Buffer]:
+    return encode(Kind.PIECE, frame_id, b"", piece)
+
+
 class FrameReader:
     """Splits a stream into frames: read into `buffer()`, then call `filled(n)`.
 
@@ -108,6 +120,7 @@ class FrameReader:
         self._have = 0
         self._big: bytearray | None = None
         self._big_have = 0
+        self._pieces = Pieces()
         self.limit = MAX_FRAME
 
     def buffer(self) -> memoryview:
@@ -125,15 +138,35 @@ class FrameReader:
                 return []
             frame = parse(memoryview(self._big))
             self._big = None
-            return [frame]
+            return self._join([frame])
         self._have += count
-        return self._cut()
+        return self._join(self._cut())
+
+    def _join(self, frames: list[Frame]) -> list[Frame]:
+        """Replaces the pieces with the frames that they complete."""
+        joined = []
+        for frame in frames:
+            if frame.kind is not Kind.PIECE:
+                joined.append(frame)
+                continue
+            try:
+                whole = self._pieces.add(frame.correlation, frame.bulk, self.limit)
+            except ValueError as error:
+                raise FrameError(str(error)) from error
+            if whole is not None:
+                joined.append(parse(memoryview(whole)))
+        return joined
+
+    @property
+    def is_within_frame(self) -> bool:
+        return self._big is not None or self._have > 0
 
     def copy_unread(self) -> bytes:
-        """Return the bytes of the incomplete frame that have arrived so far."""
-        if self._big is not None:
-            return bytes(self._big[: self._big_have])
-        return bytes(self._scratch[: self._have])
+        """Return a stream with the bytes of the incomplete frames that have arrived so far."""
+        unfinished = self._pieces.unfinished.items()
+        pieces = [part for key, frame in unfinished for part in encode_piece(key, [frame])]
+        last = self._scratch[: self._have] if self._big is None else self._big[: self._big_have]
+        return b"".join([*pieces, last])
 
     def _cut(self) -> list[Frame]:
         frames: list[Frame] = []
@@ -164,6 +197,8 @@ class FrameReader:
 
 def parse(frame: memoryview) -> Frame:
     """Parses a whole frame, including its length field. Raises FrameError."""
+    if len(frame) < _HEADER.size:
+        raise FrameError(f"a frame has an invalid length of {len(frame)} bytes")
     _, kind, correlation, head_size, crc = _HEADER.unpack_from(frame)
     body = frame[_HEADER.size :]
     if head_size > len(body):
@@ -195,6 +230,12 @@ class RpcProtocol(asyncio.BufferedProtocol):
         self._pending: list[Buffer] = []
         self._pending_size = 0
         self._small: list[RaftHead] = []
+        self._queue, self._meter = SendQueue(encode_piece), LinkMeter()
+        self._for_link: list[tuple[str, bool, Sequence[Buffer]]] = []
+        """The frames of this turn that go to the queue of the native data path."""
+        self._is_flush_due = self._is_paused = False
+        self.on_backlog: Callable[[RpcProtocol, bool], None] = lambda _, __: None
+        """Called with whether Python's queue is over its budget."""
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
         self._link: LentSocket | None = None
@@ -206,6 +247,7 @@ class RpcProtocol(asyncio.BufferedProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
+        transport.set_write_buffer_limits(high=0)
         _detect_dead_peer(transport.get_extra_info("socket"))
         self._on_connected(self)
 
@@ -225,7 +267,8 @@ class RpcProtocol(asyncio.BufferedProtocol):
         self._reader.limit = MAX_FRAME
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._transport = None
+        self._transport, self._queue = None, SendQueue(encode_piece)
+        self.on_backlog(self, False)
         if self._link is not None:
             self._link.sockets.close(self._link)
         self._on_lost(self)
@@ -239,11 +282,14 @@ class RpcProtocol(asyncio.BufferedProtocol):
             return None
         self.flush()
         if self._link is None:
+            if self._queue.size:
+                return None
             unread = self._reader.copy_unread()
             self._link = sockets.lend(self, self._transport, unread, sockets.path.adopt_link)
             if self._link is None:
                 return None
             self._link.on_frame, self._reader = self._receive_frame, FrameReader()
+            sockets.path.set_pace(self._link.id, *self._queue.pace)
         return self._link.id
 
     def find_lent_frame_ms(self) -> int | None:
@@ -291,6 +337,63 @@ class RpcProtocol(asyncio.BufferedProtocol):
         self._pending_size += sum(map(len, buffers))
         return True
 
+    def send_in_turn(self, group: str, is_catch_up: bool, buffers: Sequence[Buffer]) -> bool:
+        """Like `send`, for a frame that waits for its turn. See `send_queue`."""
+        if self._queue.size > MAX_QUEUED or not self._can_send():
+            return False
+        if self._link is None:
+            self._queue.add(group, is_catch_up, buffers)
+        else:
+            self._for_link.append((group, is_catch_up, buffers))
+        return True
+
+    def find_pressure(self, group: str) -> Pressure:
+        if self._link is None:
+            return self._queue.find_pressure(group)
+        return Pressure(self._link.path.find_pressure(self._link.id, group))
+
+    def is_sending(self, group: str) -> bool:
+        """Whether a frame of this group may still be waiting to be sent."""
+        if self._link is not None:
+            return self._link.path.has_frames(self._link.id, group)
+        is_writing = self._transport is not None and self._transport.get_write_buffer_size() > 0
+        return self._queue.has_frames(group) or (is_writing and not self._queue.size)
+
+    @property
+    def is_receiving(self) -> bool:
+        """Whether a frame has arrived in part."""
+        return self._reader.is_within_frame
+
+    def adjust_pace(self, may_cut: bool, now_ms: int) -> None:
+        """Adapt the queue and the kernel's buffer to the speed of the link."""
+        if self._transport is None or self._transport.is_closing():
+            return
+        sock = self._transport.get_extra_info("socket")
+        pace = self._meter.choose_pace(portability.read_tcp_progress(sock), may_cut, now_ms)
+        if pace != self._queue.pace:
+            self._set_pace(sock, pace)
+
+    def _set_pace(self, sock: socket.socket, pace: Pace) -> None:
+        portability.limit_unsent_bytes(sock, pace.piece_bytes)
+        self._queue.pace = pace
+        if self._link is None:
+            self._send_turns()
+        else:
+            self._link.path.set_pace(self._link.id, *pace)
+
+    def pause_writing(self) -> None:
+        self._is_paused = True
+
+    def resume_writing(self) -> None:
+        self._is_paused = False
+        self._send_turns()
+
+    def _send_turns(self) -> None:
+        transport, queue = self._transport, self._queue
+        while queue.size and transport and not (self._is_paused or transport.is_closing()):
+            writing.write(transport, queue.take())
+        self.on_backlog(self, queue.is_over_budget)
+
     def send_small(self, head: RaftHead) -> bool:
         """Send a small Raft message. All small messages of one turn of the event loop share a
         frame."""
@@ -308,7 +411,8 @@ class RpcProtocol(asyncio.BufferedProtocol):
             return False
         if self._pending_size + transport.get_write_buffer_size() > MAX_UNSENT:
             return False
-        if not self._pending and not self._small:
+        if not self._is_flush_due:
+            self._is_flush_due = True
             self._loop.call_soon(self.flush)
         return True
 
@@ -323,12 +427,19 @@ class RpcProtocol(asyncio.BufferedProtocol):
         if self._small:
             self._pack_small()
         pending, self._pending, self._pending_size = self._pending, [], 0
-        if self._transport is None or not pending:
+        for_link, self._for_link, self._is_flush_due = self._for_link, [], False
+        if self._transport is None:
             return
         if self._link is None:
-            writing.write(self._transport, pending)
-        else:
+            if pending:
+                writing.write(self._transport, pending)
+            if self._queue.size:
+                self._send_turns()
+            return
+        if pending:
             self._link.path.send(self._link.id, pending)
+        if for_link:
+            self._link.path.send_in_turn(self._link.id, for_link)
 
     def close(self) -> None:
         if self._transport is not None:

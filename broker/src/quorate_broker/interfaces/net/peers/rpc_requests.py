@@ -25,6 +25,8 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 log = logging.getLogger("quorate_broker.net.peers.rpc_requests")
 
 MAX_IN_FLIGHT = 512
+_GROUP = "requests-0"
+"""Requests with records take turns with the appends, as if they were one topic."""
 
 Serve = Callable[[Peer, str, bytes, memoryview], Awaitable[bytes]]
 """See `peers.Handler.on_request`."""
@@ -61,12 +63,14 @@ class RpcClient:
         self._owners[number] = protocol
         head = msgspec.msgpack.encode(request)
         try:
-            if not protocol.send(rpc.encode(Kind.REQUEST, number, head, bulk)):
+            frame = rpc.encode(Kind.REQUEST, number, head, bulk)
+            if not (protocol.send_in_turn(_GROUP, False, frame) if bulk else protocol.send(frame)):
                 raise PeerLost("the connection is closed, or its send buffer is full")
-            async with asyncio.timeout(timeout_ms / 1000):
-                return await future
+            return await _await_response(protocol, future, timeout_ms)
         finally:
             del self._futures[number], self._owners[number]
+            if not future.cancel():
+                future.exception()  # a cancelled caller has not retrieved it
 
     def handle_response(self, frame: Frame) -> None:
         """Complete the request that a response belongs to. Raises rpc.FrameError."""
@@ -87,6 +91,21 @@ class RpcClient:
             future = self._futures[number]
             if owner is protocol and not future.done():
                 future.set_exception(error)
+
+
+async def _await_response(
+    protocol: RpcProtocol, response: asyncio.Future[bytes], timeout_ms: int
+) -> bytes:
+    """Raises TimeoutError unless the request is still being sent, or its response may be arriving.
+    A connection that stops moving bytes is closed, which also ends the wait."""
+    was_busy = False
+    while not response.done():
+        await asyncio.wait([response], timeout=timeout_ms / 1000)
+        is_busy = protocol.is_sending(_GROUP) or protocol.is_receiving
+        if not (response.done() or is_busy or was_busy):
+            raise TimeoutError
+        was_busy = is_busy
+    return response.result()
 
 
 class RpcServer:

@@ -114,6 +114,7 @@ class MachineFaults:
         self._is_over = True
         fabric = self._cluster.fabric
         fabric.is_faulty = False
+        fabric.rates.clear()
         fabric.blocked.clear()
         for machine in self._machines:
             machine.has_faults = False

@@ -141,7 +141,7 @@ class SimDataPath:
         for write in outputs.writes:
             self._writes.start(write)
         for frame in outputs.frames:
-            self._sockets.send(frame.socket, [frame.data])
+            self._sockets.send_own(frame.socket, frame.data)
         for client in outputs.resumed:
             self._sockets.resume(client)
         if outputs.wakes_python:

@@ -1,7 +1,8 @@
 """The network thread of the native extension, on simulated connections.
 
 A client's connection returns to Python with the first request that the extension does not take. A
-connection to another broker (a link) stays lent, and Python gets such frames one by one.
+connection to another broker (a link) stays lent, and Python gets such frames one by one. A link
+has Python's `SendQueue` in place of the extension's, so only Python holds back producers.
 """
 
 from __future__ import annotations
@@ -18,6 +19,9 @@ from quorate_broker.core.raft.progress import NEVER_MS
 from quorate_broker.interfaces.kafka.grants import Committer, Grant, Subscription
 from quorate_broker.interfaces.net.lent_sockets import Stream
 from quorate_broker.interfaces.net.peers import rpc
+from quorate_broker.interfaces.net.peers.pace import Pace
+from quorate_broker.interfaces.net.peers.pieces import Pieces
+from quorate_broker.interfaces.net.peers.send_queue import SendQueue
 from quorate_testkit.broker.simulation.whole.tcp import SimTransport
 
 if TYPE_CHECKING:
@@ -65,6 +69,9 @@ class _Connection:
     request_ms: int
     received_ms: int = NEVER_MS
     files: list[int] = field(default_factory=list)
+    queue: SendQueue = field(default_factory=lambda: SendQueue(rpc.encode_piece))
+    pieces: Pieces = field(default_factory=Pieces)
+    is_sending: bool = False
     is_waiting: bool = False
     """Whether the first unread frame is a Fetch request that waits for records."""
 
@@ -105,6 +112,30 @@ class NativeSockets:
         if (connection := self._connections.get(socket)) is not None:
             connection.transport.send(b"".join(buffers))
 
+    def send_in_turn(self, link: int, frames: Sequence[tuple[str, bool, Sequence[Buffer]]]) -> None:
+        if (connection := self._connections.get(link)) is not None:
+            for group, is_catch_up, buffers in frames:
+                connection.queue.add(group, is_catch_up, [b"".join(buffers)])
+            self._send_turns(connection)
+
+    def set_pace(self, link: int, piece: int, budget: int, limit: int, may_cut: bool) -> None:
+        if (connection := self._connections.get(link)) is not None:
+            connection.queue.pace = Pace(piece, budget, limit, may_cut)
+
+    def has_frames(self, link: int, group: str) -> bool:
+        return link in self._connections and self._connections[link].queue.has_frames(group)
+
+    def has_backlog(self) -> bool:
+        return any(one.queue.is_over_budget for one in self._connections.values())
+
+    def find_pressure(self, link: int, group: str) -> int:
+        return (
+            self._connections[link].queue.find_pressure(group) if link in self._connections else 0
+        )
+
+    def take_has_room(self) -> bool:
+        return True
+
     def find_received_ms(self, link: int) -> int:
         connection = self._connections.get(link)
         return NEVER_MS if connection is None else connection.received_ms
@@ -120,6 +151,23 @@ class NativeSockets:
         self._path.schedule(_WAKE_US, lambda: self._give_back(socket, is_open=False))
 
     # -- the thread
+
+    def send_own(self, socket: int, frame: bytes) -> None:
+        """Sends a frame of the extension."""
+        connection = self._connections.get(socket)
+        if connection is None or connection.grant is not None or frame[4] != rpc.Kind.RAFT:
+            self.send(socket, [frame])
+            return
+        head = msgspec.msgpack.decode(rpc.parse(memoryview(frame)).head, type=rpc.RaftHead)
+        self.send_in_turn(socket, [(head.group, False, [frame])])
+
+    def _send_turns(self, link: _Connection) -> None:
+        if link.is_sending or not self._path.is_running or link.id not in self._connections:
+            return
+        link.is_sending = True
+        while link.queue.size and not link.transport.waiting_bytes:
+            link.transport.send(b"".join(link.queue.take()))
+        link.is_sending = False
 
     def take_mail(self) -> Received:
         mail, self._mail = self._mail, Received([], [])
@@ -137,6 +185,7 @@ class NativeSockets:
             socket, transport, stream.unread, grant, self._clock.monotonic_ms()
         )
         self._connections[socket] = connection
+        transport.on_writable = functools.partial(self._send_turns, connection)
         self.resume(socket)
         return connection
 
@@ -156,6 +205,11 @@ class NativeSockets:
     def _serve_link(self, link: _Connection) -> None:
         while frame := link.peek_frame():
             link.unread = link.unread[len(frame) :]
+            if frame[4] == rpc.Kind.PIECE:
+                piece = rpc.parse(memoryview(frame))
+                if (whole := link.pieces.add(piece.correlation, piece.bulk, rpc.MAX_FRAME)) is None:
+                    continue
+                frame = bytes(whole)
             if self._core.receive(link.id, frame):
                 self._seen["frame taken natively"] += 1
             else:
@@ -214,7 +268,7 @@ class NativeSockets:
     def _give_back(self, socket: int, is_open: bool) -> None:
         if (connection := self._connections.pop(socket, None)) is None:
             return
-        connection.transport.on_readable = None
+        connection.transport.on_readable, connection.transport.on_writable = None, lambda: None
         for handle in connection.files:
             close_quietly(self._disk, handle)
         removed = self._core.remove_client(socket)

@@ -91,6 +91,8 @@ class Options:
     """Weight of making a broker's logs shorter (`damage`)."""
     harm: str = HARMS[0]
     """How the logs become shorter."""
+    link_bytes_per_s: int = 0
+    """The rate of the links between brokers while there are faults, or 0 for no limit."""
 
     @property
     def replication_factor(self) -> int:
@@ -117,6 +119,7 @@ def draw_world(options: Options, seed: int) -> Options:
         slow_sync=dice.choice((0.0, 0.0, 0.0, 0.01)),
         damage=dice.choice((0, 6, 20)),
         harm=dice.choice(HARMS if options.native else HARMS[:-1]),
+        link_bytes_per_s=dice.choice((0, 0, 0, 40_000, 200_000)),
     )
     if options.payload != "dots" and not options.short_disk:  # large enough to fill a sector
         options = replace(options, record_bytes=1_100, segment_bytes=4 * options.segment_bytes)

@@ -185,6 +185,9 @@ class WholeSimulation:
         began_us = self.scheduler.now_us
         self._start_clients()
         self.cluster.fabric.is_faulty = True
+        self.cluster.fabric.limit(
+            [one.address for one in self.machines], self.options.link_bytes_per_s
+        )
         for machine in self.machines:
             machine.has_faults = True
         self.faults.begin()

@@ -3,12 +3,14 @@
 A connection consists of two pipes. Each keeps its order and loses nothing while the connection
 exists. A blocked direction delays data, as retransmission does. A reset loses the data in flight
 and is reported to both ends. When a process ends, its connections are reset; a machine without
-power sends nothing at all. Next: `loop`, whose `create_server` and `create_connection` use this.
+power sends nothing at all. The connections between two machines share a link, whose rate may be
+limited. Next: `loop`, whose `create_server` and `create_connection` use this.
 """
 
 from __future__ import annotations
 
 import asyncio
+import functools
 import io
 import itertools
 import random
@@ -16,7 +18,9 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
+from quorate_broker.shared import portability
 from quorate_testkit.broker.simulation.clock import Scheduler
+from quorate_testkit.broker.simulation.narrow_link import NarrowLink
 
 if TYPE_CHECKING:
     from quorate_testkit.broker.simulation.whole.loop import VirtualLoop
@@ -27,6 +31,7 @@ Factory = Callable[[], asyncio.BaseProtocol]
 _AGAIN_US = 20_000
 _SOCKET_BYTES = 64 << 10
 _HIGH_BYTES = 64 << 10
+_UNLIMITED_BYTES_PER_S = 1 << 40
 
 
 class Speed(Protocol):
@@ -51,6 +56,11 @@ class Fabric:
         """The blocked links, as pairs of sender and receiver address."""
         self.max_packet: dict[tuple[str, str], int] = {}
         """The links that drop large packets. A larger write holds up its connection for good."""
+        self.rates: dict[tuple[str, str], int] = {}
+        """The bytes per second of the links that are limited."""
+        self.carried: Counter[tuple[str, str]] = Counter()
+        """The bytes that have entered each link."""
+        self._links: dict[tuple[str, str], NarrowLink] = {}
         self.unpowered: set[str] = set()
         self.names: dict[str, str] = {}
         """Where new connections to a host name or an address really lead."""
@@ -65,6 +75,16 @@ class Fabric:
 
     def delay_us(self) -> int:
         return self.dice.randint(self.speed.delay_low_us, self.speed.delay_high_us)
+
+    def limit(self, addresses: list[str], bytes_per_s: int) -> None:
+        """Limits the links between these machines, unless the rate is 0."""
+        if bytes_per_s:
+            self.rates.update(dict.fromkeys(itertools.permutations(addresses, 2), bytes_per_s))
+
+    def find_link(self, ends: tuple[str, str]) -> NarrowLink:
+        if ends not in self._links:
+            self._links[ends] = NarrowLink(self.scheduler, lambda: self.rates.get(ends, 0))
+        return self._links[ends]
 
     def carries(self, sender: str, to: str) -> bool:
         return (sender, to) not in self.blocked
@@ -186,10 +206,15 @@ class SimServer:
 
 
 class SimSocket:
-    """The socket of a transport. It has a number, and ignores its options."""
+    """The socket of a transport. It has a number and TCP_INFO, and ignores its options."""
 
-    def __init__(self, fileno: int) -> None:
-        self._fileno = fileno
+    def __init__(self, fileno: int, fabric: Fabric, ends: tuple[str, str]) -> None:
+        self._fileno, self._fabric, self._ends = fileno, fabric, ends
+        self.sent_bytes = 0
+
+    def getsockopt(self, level: int, option: int, size: int) -> bytes:
+        rate = self._fabric.rates.get(self._ends, _UNLIMITED_BYTES_PER_S)
+        return portability.TCP_INFO.pack(rate, self.sent_bytes)
 
     @property
     def _sock(self) -> Self:
@@ -216,7 +241,13 @@ class SimTransport(asyncio.Transport):
         self.loop = loop
         self.address = address
         self.peer = peer
-        self.socket = SimSocket(next(fabric.filenos))
+        self._ends = address[0], peer[0]
+        self.socket = SimSocket(next(fabric.filenos), fabric, self._ends)
+        self.on_writable: Callable[[], None] = lambda: None
+        """Called when the last waiting byte has entered the link."""
+        self.waiting_bytes = 0
+        """The bytes that wait for a narrow link."""
+        self._resets = 0
         self.on_readable: Callable[[], None] | None = None
         """Set while the socket is lent: the native data path then reads it, not the event loop."""
         self.is_dead = False
@@ -282,7 +313,7 @@ class SimTransport(asyncio.Transport):
         self._high = _HIGH_BYTES if high is None else high
 
     def get_write_buffer_size(self) -> int:
-        return max(0, self._piped - _SOCKET_BYTES)
+        return max(0, self.waiting_bytes + self._piped - _SOCKET_BYTES)
 
     def writelines(self, list_of_data: Iterable[Any]) -> None:
         self.write(b"".join(list_of_data))
@@ -329,12 +360,31 @@ class SimTransport(asyncio.Transport):
     # ------------------------------------------------------------------------- the pipe
 
     def _put(self, data: bytes | None) -> None:
-        fabric = self._fabric
+        link, step = self._fabric.find_link(self._ends), _SOCKET_BYTES // 4
+        is_cut = data is not None and self._ends in self._fabric.rates
+        parts = (
+            [data[at : at + step] for at in range(0, len(data), step)]
+            if data and is_cut
+            else [data]
+        )
+        self.waiting_bytes += len(data or b"")
+        for part in parts:
+            link.send(self, len(part or b""), functools.partial(self._enter, part, self._resets))
+
+    def _enter(self, data: bytes | None, resets: int) -> None:
+        fabric, size = self._fabric, len(data or b"")
+        self.waiting_bytes -= size
+        if resets != self._resets:
+            return
+        self.socket.sent_bytes += size
+        fabric.carried[self._ends] += size
         arrival_us = max(fabric.scheduler.now_us + fabric.delay_us(), self._last_us)
         self._last_us = arrival_us
         self._pipe.append((arrival_us, data))
-        self._piped += len(data or b"")
+        self._piped += size
         self._pump_at(arrival_us)
+        if not self.waiting_bytes:
+            self.on_writable()
 
     def _pump_at(self, time_us: int) -> None:
         if not self._pumping:
@@ -391,13 +441,13 @@ class SimTransport(asyncio.Transport):
             assert isinstance(protocol, asyncio.Protocol)
             protocol.data_received(data)
             return
-        while data and self.on_readable is None:
+        while data and self._reading and self.on_readable is None:
             space = protocol.get_buffer(len(data))
             assert isinstance(space, bytearray | memoryview)
             size = min(len(space), len(data))
             space[:size], data = data[:size], data[size:]
             protocol.buffer_updated(size)
-        if data:  # the protocol has lent its socket
+        if data:  # the protocol has paused reading, or lent its socket
             self._received.appendleft(data)
 
     def _eof(self) -> None:
@@ -417,7 +467,7 @@ class SimTransport(asyncio.Transport):
         """Sends a reset, which may overtake data in flight."""
         other, fabric = self.other, self._fabric
         self._pipe.clear()
-        self._piped = 0
+        self._piped, self._resets = 0, self._resets + 1
 
         def arrive() -> None:
             if not fabric.carries(self.address[0], other.address[0]):

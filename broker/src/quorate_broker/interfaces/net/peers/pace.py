@@ -1,0 +1,67 @@
+"""Derives the sizes of a connection's queue from the speed of its link. This module does no I/O.
+
+No fixed size suits both 1 MB/s and 1 GB/s: a megabyte is a second of delay on the first link, and
+too little to keep the second one busy. Read next: `send_queue`, which applies the sizes.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from quorate_broker.shared.portability import TcpProgress
+
+MIN_PIECE_BYTES, IDLE_PIECE_BYTES, MAX_PIECE_BYTES = 16 << 10, 256 << 10, 8 << 20
+PIECE_MS = 10
+"""A piece is what the link can carry in this time."""
+MIN_BUDGET_BYTES, MAX_BUDGET_BYTES = 512 << 10, 16 << 20
+MIN_LIMIT_BYTES, BUDGETS_PER_LIMIT = 16 << 20, 4
+MEMORY_MS = 500
+"""The budget grows by what the link has carried in about this time."""
+
+
+class Pace(NamedTuple):
+    """The sizes for one connection. The defaults suit a link that has carried nothing lately."""
+
+    piece_bytes: int = IDLE_PIECE_BYTES
+    """The size of one turn, and of the unsent data that the kernel may hold."""
+    budget_bytes: int = MIN_BUDGET_BYTES
+    """Above this backlog, the producers of the busy topics wait."""
+    limit_bytes: int = MIN_LIMIT_BYTES
+    """Above this backlog, the entries of the busy topics stay in their logs."""
+    may_cut: bool = False
+    """Whether the other broker's version can join the pieces of a frame."""
+
+
+class LinkMeter:
+    """Follows the progress of one connection."""
+
+    def __init__(self) -> None:
+        self._recent_bytes = 0
+        self._last: tuple[int, int] | None = None
+
+    def choose_pace(self, progress: TcpProgress | None, may_cut: bool, now_ms: int) -> Pace:
+        """Without `progress`, which only Linux reports, the link counts as fast."""
+        recent, piece = MAX_BUDGET_BYTES, MAX_PIECE_BYTES
+        if progress is not None:
+            recent = self._record(progress.acked_bytes, now_ms)
+            # The kernel's estimate is outdated after a pause, so an idle link gets short pieces.
+            piece = min(progress.bytes_per_s * PIECE_MS // 1000, IDLE_PIECE_BYTES + recent // 4)
+        budget = min(MIN_BUDGET_BYTES + recent, MAX_BUDGET_BYTES)
+        return Pace(
+            _round_down(min(max(piece, MIN_PIECE_BYTES), MAX_PIECE_BYTES)),
+            budget // MIN_PIECE_BYTES * MIN_PIECE_BYTES,
+            max(_round_down(BUDGETS_PER_LIMIT * budget), MIN_LIMIT_BYTES),
+            may_cut,
+        )
+
+    def _record(self, acked_bytes: int, now_ms: int) -> int:
+        before_bytes, before_ms = self._last or (acked_bytes, now_ms)
+        self._last = acked_bytes, now_ms
+        total = self._recent_bytes + acked_bytes - before_bytes
+        self._recent_bytes = total * MEMORY_MS // (MEMORY_MS + now_ms - before_ms)
+        return self._recent_bytes
+
+
+def _round_down(size: int) -> int:
+    """Returns a power of two, so that a size rarely changes."""
+    return 1 << size.bit_length() - 1
