@@ -7,12 +7,15 @@ from collections import Counter
 import pytest
 
 from quorate_broker.cli.grammar import index
+from quorate_broker.core.log import start_history
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.metadata.membership import quorum_loss
 from quorate_broker.core.raft import purges
 from quorate_broker.features.balancing.rules.plan import Plan
 from quorate_broker.features.balancing.service.intake import Intake
 from quorate_broker.interfaces.admin.findings import reported, rules
+from quorate_broker.interfaces.net.peers.mesh import Mesh
+from quorate_broker.interfaces.net.peers.peer_connections import PeerRegistry
 from quorate_broker.runtime.replicas.refilling import Refill
 from quorate_broker.runtime.replicas.replica_recovery import ReplicaRecovery
 from quorate_broker.runtime.storage.space_reclaimer import SpaceReclaimer
@@ -50,8 +53,8 @@ NOT_DRAWN = {
 UNEVEN = (LARGE, LARGE, LARGE, SMALL)
 
 
-def perform(task: Task, disks: tuple[int, ...], seed: int = 0, drops_oldest=True) -> Outcome:
-    options = Options(disks, drops_oldest, tasks=(task,))
+def perform(task: Task, disks: tuple[int, ...], seed=0, drops_oldest=True, grows=False) -> Outcome:
+    options = Options(disks, drops_oldest, (task,), grows)
     make = functools.partial(AdministrationSimulation, seed, None, options)
     return layers._run_without_collector(seed, make)
 
@@ -69,7 +72,7 @@ def test_a_partition_that_has_lost_all_replicas_is_fully_replicated_again() -> N
 
 
 @pytest.mark.parametrize("task", [broker_tasks.move_to_new_disks, broker_tasks.return_after_days])
-def test_ordinary_maintenance_keeps_both_laws(task: Task) -> None:
+def test_ordinary_maintenance_keeps_the_laws(task: Task) -> None:
     assert perform(task, UNEVEN).error == ""
 
 
@@ -183,6 +186,16 @@ def test_a_boot_without_the_volume_costs_no_record_and_the_findings_name_retired
     assert all(seen[f"step: {one}"] for one in ("move_retired", "reattach_disk", "recover"))
 
 
+def test_a_cluster_that_grew_from_one_broker_outlives_that_seed() -> None:
+    async def outlive(admin: Administrator) -> None:
+        await machine_tasks.lose_seed_disk(admin)
+        await machine_tasks.remove_seed(admin)
+        await machine_tasks.lose_seed_disk(admin)
+
+    outcome = perform(outlive, (LARGE,) * 3, grows=True)
+    assert (outcome.error, outcome.seen["seed removed"]) == ("", 1)
+
+
 def test_a_change_that_no_majority_can_store_is_answered() -> None:
     async def change(admin: Administrator) -> None:
         site = admin.site
@@ -252,7 +265,7 @@ def test_each_command_is_drawn_or_left_out_for_a_reason() -> None:
 
 @pytest.mark.full
 @pytest.mark.timeout(3_600)
-def test_many_seeds_keep_both_laws() -> None:
+def test_many_seeds_keep_the_laws() -> None:
     batch = Batch()
     for seed in range(SEEDS):
         batch.add(layers.ADMINISTRATION.run(seed, None))
@@ -299,8 +312,26 @@ def test_a_refill_that_ignores_the_sizes_is_caught(monkeypatch) -> None:
     assert any("records of partition" in error and "are lost" in error for error in errors)
 
 
-def find_violation(task: Task, words: str) -> bool:
-    return any(words in perform(task, (LARGE,) * 3, seed).error for seed in range(20))
+def find_violation(task: Task, words: str, grows: bool = False) -> bool:
+    return any(words in perform(task, (LARGE,) * 3, one, grows=grows).error for one in range(20))
+
+
+@pytest.mark.full
+def test_a_first_broker_that_forms_a_second_cluster_is_caught(monkeypatch) -> None:
+    monkeypatch.setattr(Mesh, "list_callers", lambda _: {})
+    assert find_violation(machine_tasks.lose_seed_disk, "formed a second cluster", grows=True)
+
+
+@pytest.mark.full
+def test_a_clone_that_displaces_its_original_is_caught(monkeypatch) -> None:
+    monkeypatch.setattr(PeerRegistry, "find_rival", lambda *_: None)
+    assert find_violation(machine_tasks.clone_machine, "Q2: a clone displaces broker")
+
+
+@pytest.mark.full
+def test_a_refused_rollback_that_erases_the_starts_is_caught(monkeypatch) -> None:
+    monkeypatch.setattr(start_history, "read", lambda *_: None)
+    assert find_violation(machine_tasks.try_rollback, "the advice is to give up records")
 
 
 @pytest.mark.full

@@ -413,6 +413,13 @@ class SimDisk:
             other._names[path] = other._durable_names[path] = twin
         return other
 
+    def snapshot(self) -> SimDisk:
+        """Like `copy`, but block by block, so that the files keep their identities."""
+        other = self.copy()
+        for path, file in self._names.items():
+            other._names[path].file_identity = file.file_identity
+        return other
+
     def flip(self, path: str, at: int, mask: int = 0x01) -> None:
         """Bit rot: changes one byte of the durable content."""
         file = self._names[posixpath.normpath(path)]

@@ -82,7 +82,7 @@ class Administrator:
         return self.dice.choice(running) if running else None
 
     async def settle(self) -> None:
-        """Checks both laws."""
+        """Checks the laws."""
         await self.follower.follow()
         if any(one.is_hung for one in self.site.members):
             await asyncio.sleep(slow_disk.STALL_MS / 1000 + 2)  # until the broker reports it

@@ -37,7 +37,11 @@ MAX_ROUNDS = 200
 MAX_ATTEMPTS = 4
 CONFIRMED = (Remedy.DECOMMISSION, Remedy.TAKE_STORE)
 LAST_RESORTS = (Remedy.RECOVER, Remedy.BEGIN_EMPTY)
-NEVER_TAKEN = (Remedy.MATCH_DISKS, Remedy.READ_LOG, Remedy.DELETE_RECORDS, Remedy.TRUNCATE_LOG)
+NEVER_TAKEN = (
+    *(Remedy.MATCH_DISKS, Remedy.READ_LOG, Remedy.DELETE_RECORDS, Remedy.TRUNCATE_LOG),
+    *(Remedy.STOP_CLONE, Remedy.LEAVE_OTHER_CLUSTER, Remedy.HELP_COMPACTION),
+)
+"""No task leaves a cause for these steps, so their findings must end without them."""
 
 
 class Follower:
@@ -59,6 +63,7 @@ class Follower:
 
     async def _read_all(self) -> list[Finding] | None:
         """A cluster is healthy only if all its brokers say so."""
+        soundness.check_one_cluster(self._site)
         for node_id in (0, *(one.node_id for one in self._site.members)):
             if (found := await self.read(node_id)) != []:
                 return found

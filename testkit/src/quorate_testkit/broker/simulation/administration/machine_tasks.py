@@ -3,13 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
+from collections.abc import Callable, Sequence
 
+from quorate_broker.core.log import datadir
 from quorate_broker.core.wire.messages import create_topics
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.simulation.administration.administrator import Administrator
 from quorate_testkit.broker.simulation.administration.broker_tasks import take_down
 from quorate_testkit.broker.simulation.administration.ledger import PLAIN
-from quorate_testkit.broker.simulation.administration.site import LARGE, RESERVE_BYTES, Server
+from quorate_testkit.broker.simulation.administration.site import (
+    LARGE,
+    MAX_BROKERS,
+    RESERVE_BYTES,
+    Server,
+    holds,
+)
+from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.broker.simulation.whole.versions import NEWER, Version
 
 
 async def create_single(admin: Administrator, server: Server) -> str:
@@ -26,6 +37,16 @@ async def create_single(admin: Administrator, server: Server) -> str:
     await admin.run(f"topics alter {name} -c retention.ms=-1 -c min.insync.replicas=1")
     await admin.applications.write(name, count=1, batches=2)
     return name
+
+
+async def grow(admin: Administrator, disks: Sequence[int]) -> None:
+    """Adds brokers to a single one that already has records, without changing `seeds`."""
+    site = admin.site
+    admin.seen["grown from one broker"] += 1
+    await create_single(admin, site.servers[1])
+    for capacity in disks:
+        must(await site.switch_on(site.add(capacity)), "Q2: a new broker does not join")
+    await admin.follower.follow()
 
 
 async def _pick_in_healthy(admin: Administrator) -> Server:
@@ -66,3 +87,104 @@ async def boot_without_volume(admin: Administrator) -> None:
         await site.switch_on(server, 5)
     await asyncio.sleep(3)
     await admin.follower.follow(has_old_logs=True)
+
+
+def _find_seed(admin: Administrator) -> Server:
+    """Returns the first seed that is still a member, or else the oldest member."""
+    return admin.site.members[0]
+
+
+async def lose_seed_disk(admin: Administrator) -> None:
+    """The findings then ask for an empty disk, on a broker that may be its own only seed."""
+    await admin.follower.follow()
+    await take_down(admin, server := _find_seed(admin))
+    server.has_lost_disk = True
+    await asyncio.sleep(2.5)
+    await admin.follower.follow()
+
+
+async def remove_seed(admin: Administrator) -> None:
+    """A new machine replaces a seed, but no broker's `seeds` change. Another broker then loses its
+    disk, or all brokers restart."""
+    site = admin.site
+    await admin.follower.follow()
+    seed = _find_seed(admin)
+    if len(site.servers) >= MAX_BROKERS or not await site.switch_on(site.add(LARGE), 5):
+        return
+    await admin.type(f"brokers decommission {seed.node_id} --yes")
+    await admin.follower.follow()
+    if seed in site.members:
+        return
+    await site.switch_off(seed)
+    seed.is_gone = True
+    admin.seen["seed removed"] += 1
+    if admin.dice.random() < 0.5:
+        await lose_seed_disk(admin)
+    else:
+        await _restart(admin, site.members, lambda _: None)
+
+
+async def _restart(
+    admin: Administrator, servers: Sequence[Server], meanwhile: Callable[[Server], None]
+) -> None:
+    await asyncio.gather(*map(admin.site.switch_off, servers))
+    for server in servers:
+        meanwhile(server)
+        server.is_enabled = True
+    await holds(lambda: all(one.is_serving for one in servers), 5)
+
+
+async def clone_machine(admin: Administrator) -> None:
+    """A copy of a running machine boots with its service enabled, and is stopped a little later."""
+    site, original = admin.site, await _pick_in_healthy(admin)
+    clone = site.clone(original, is_snapshot=admin.dice.random() < 0.7)
+    is_kept = True
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(admin.applications.work())
+        for _ in range(admin.dice.randint(40, 120)):
+            if not clone.is_up:
+                clone.start()
+            await asyncio.sleep(0.05)
+            is_kept &= _is_connected(original, site.members) and not clone.is_serving
+    must(is_kept, f"Q2: a clone displaces broker {original.node_id}")
+    kinds = {one.kind for one in await admin.follower.read() or ()}
+    must("broker_down" not in kinds, "Q3: a broker with a clone is reported as down")
+    admin.seen["clone reported"] += "broker_cloned" in kinds
+    clone.kill()
+    site.machines.remove(clone)
+
+
+def _is_connected(server: Server, members: Sequence[Server]) -> bool:
+    if (mesh := server.mesh) is None:
+        return False
+    return all(
+        mesh.alive(one.node_id) and one.mesh.incarnation(server.node_id) == mesh.me.incarnation
+        for one in members
+        if one is not server and one.mesh
+    )
+
+
+def _start_release_0_4(server: Server) -> None:
+    """That release rewrites node.json without the newer fields, before it refuses to run."""
+    if node := datadir.read_node(server.disk, "/data"):
+        forgotten = {"starts": 0, "start_ids": (), "recorded_start": None, "is_unverified": False}
+        datadir._write_node(server.disk, "/data", dataclasses.replace(node, seal="", **forgotten))
+
+
+def _install_previous_release(server: Server) -> None:
+    """The machine gets the current release back once the broker has exited with its refusal."""
+    server.next_version = Version(NEWER.line, NEWER.level - 1)
+
+
+async def try_rollback(admin: Administrator) -> None:
+    """An older release refuses the cluster's feature level, on one broker or on all of them."""
+    server = await _pick_in_healthy(admin)
+    if admin.dice.random() < 0.5:
+        await create_single(admin, server)
+    servers = admin.dice.choice(([server], admin.site.members))
+    recoveries = admin.seen["step: recover"]
+    await _restart(
+        admin, servers, admin.dice.choice((_start_release_0_4, _install_previous_release))
+    )
+    await admin.follower.follow()
+    must(admin.seen["step: recover"] == recoveries, "Q2: a refused rollback needs a recovery")

@@ -1,8 +1,8 @@
 """Runs one seed: an administrator works through a few tasks, in any order, on whole brokers.
 
 Now and then, and at the end, the administrator follows the cluster's advice until it has no finding
-(invariant Q2, in `advice`), and clients read everything back (invariant Q1, in `ledger`).
-Next: `site`.
+(invariant Q2, in `advice`, and Q3, in `soundness`), and clients read everything back (invariant Q1,
+in `ledger`). Next: `site`.
 """
 
 from __future__ import annotations
@@ -64,6 +64,10 @@ LARGE_TASKS: tuple[Task, ...] = (
     data_tasks.lose_store,
     machine_tasks.fail_writes,
     machine_tasks.boot_without_volume,
+    machine_tasks.lose_seed_disk,
+    machine_tasks.remove_seed,
+    machine_tasks.clone_machine,
+    machine_tasks.try_rollback,
 )
 _WEIGHTS = (3, 2, *[1] * (len(LARGE_TASKS) - 2))
 _SETTINGS = (
@@ -91,11 +95,14 @@ class Options:
     disks: tuple[int, ...]
     drops_oldest: bool
     tasks: tuple[Task, ...]
+    grows: bool = False
+    """Whether the cluster begins with one broker, which stays the only seed."""
 
     def describe(self) -> str:
         sizes = ", ".join(f"{one / (1 << 20):.2g}" for one in self.disks)
         policy = "drop-oldest" if self.drops_oldest else "refuse"
-        return f"disks of {sizes} MiB, {policy}: {', '.join(one.__name__ for one in self.tasks)}"
+        tasks = ", ".join(one.__name__ for one in self.tasks)
+        return f"disks of {sizes} MiB{', grown from one' * self.grows}, {policy}: {tasks}"
 
 
 def draw(dice: random.Random) -> Options:
@@ -103,7 +110,7 @@ def draw(dice: random.Random) -> Options:
     disks += [dice.choice((SMALL, SMALL, LARGE))] * (dice.random() < 0.7)
     tasks = [*dice.choices(LARGE_TASKS, _WEIGHTS, k=2), *dice.choices(SMALL_TASKS, k=3)]
     dice.shuffle(tasks)
-    return Options(tuple(disks), dice.random() < 0.5, tuple(tasks))
+    return Options(tuple(disks), dice.random() < 0.5, tuple(tasks), dice.random() < 0.3)
 
 
 class AdministrationSimulation:
@@ -117,7 +124,8 @@ class AdministrationSimulation:
         world = self._world = World(physics, seed, write_line)
         policy = f"storage.full.policy={'drop-oldest' if options.drops_oldest else 'refuse'}"
         cluster = world.add_site("cluster", len(options.disks), (*_SETTINGS, policy)).cluster
-        self._site = world.sites[0] = Premises(cluster, world._clock, options.disks)
+        disks = options.disks[:1] if options.grows else options.disks
+        self._site = world.sites[0] = Premises(cluster, world._clock, disks)
         self._admin = Administrator(self._site, options.drops_oldest, SMALL_TASKS)
         self.trace, self._healed_us = world.trace, 0
 
@@ -138,6 +146,8 @@ class AdministrationSimulation:
         admin, scheduler = self._admin, self._world.scheduler
         async with asyncio.TaskGroup() as tasks:
             supervisor = tasks.create_task(self._site.supervise())
+            if self.options.grows:
+                await machine_tasks.grow(admin, self.options.disks[1:])
             await self._create_topics()
             for task in self.options.tasks:
                 if task in LARGE_TASKS:

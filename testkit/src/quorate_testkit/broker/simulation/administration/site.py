@@ -20,10 +20,11 @@ from quorate_testkit.broker.harnesses.virtual_site import Site
 from quorate_testkit.broker.simulation.clock import HostClock
 from quorate_testkit.broker.simulation.whole.cluster import Cluster
 from quorate_testkit.broker.simulation.whole.loop import VirtualLoop
-from quorate_testkit.broker.simulation.whole.machine import Machine
+from quorate_testkit.broker.simulation.whole.machine import RPC_PORT, Machine
 from quorate_testkit.broker.simulation.whole.watch import WatchedMesh
 
 T = TypeVar("T")
+Seeds = tuple[int, ...]
 MINUTE_MS = 60_000
 DAY_MS = 86_400_000
 SMALL, MEDIUM, LARGE = DISKS = (672 << 10, 4 << 20, 32 << 20)
@@ -32,6 +33,7 @@ RESERVE_BYTES = 64 << 10
 """Checkpoints and Raft's own entries keep their real size, about 30 KiB in a run. As on a real
 disk, they must be small beside the reserve."""
 MAX_BROKERS = 7
+CLONES = 100
 RACKS = "abc"
 RETIRED = f"/data/{retired.FOLDER}"
 POLL_S = 0.1
@@ -44,8 +46,10 @@ class Server(Machine):
     The invariants of Raft are left to the layer `whole`, because `recover` breaks them on purpose.
     """
 
-    def __init__(self, cluster: Cluster, node_id: int, capacity: int) -> None:
+    def __init__(self, cluster: Cluster, node_id: int, capacity: int, seeds: Seeds) -> None:
         super().__init__(cluster, node_id, cluster.options.nodes)
+        self.seeds = seeds
+        self.set_rack("")
         self.has_faults, self.clock.wrong_ms = False, 0
         self.disk.capacity = capacity
         self.is_enabled = True
@@ -102,7 +106,8 @@ class Server(Machine):
 
     def set_rack(self, rack: str) -> None:
         """Takes effect at the next start."""
-        self.own_settings = (f"rack={rack}",)
+        seeds = ",".join(f"{i}@{self._cluster.address_of(i)}:{RPC_PORT}" for i in self.seeds)
+        self.own_settings = (f"seeds={seeds}", *[f"rack={rack}"] * bool(rack))
 
     def skip(self, duration_ms: int) -> None:
         """Advances both clocks. Heartbeats have kept the open connections alive meanwhile."""
@@ -124,7 +129,8 @@ class Server(Machine):
 class Premises(Site):
     def __init__(self, cluster: Cluster, clock: HostClock, disks: tuple[int, ...]) -> None:
         super().__init__("cluster", cluster, clock)
-        self.servers = {i: Server(cluster, i, size) for i, size in enumerate(disks, 1)}
+        seeds = tuple(range(1, len(disks) + 1))
+        self.servers = {i: Server(cluster, i, size, seeds) for i, size in enumerate(disks, 1)}
         self.machines = list(self.servers.values())
         self.store = GatedStore(clock.wall_ms)
         cluster.open_store = lambda _, dice: RetryingStore(self.store, dice, 1_000)
@@ -138,11 +144,24 @@ class Premises(Site):
             await asyncio.sleep(2 * POLL_S)
 
     def add(self, capacity: int) -> Server:
-        new = Server(self.cluster, max(self.servers) + 1, capacity)
+        """A new machine gets the settings of the others, unless all their seeds are gone."""
+        seeds = self.servers[max(self.servers)].seeds
+        running = tuple(one.node_id for one in self.members if not one.is_gone)
+        seeds = seeds if set(seeds) & set(running) else running
+        new = Server(self.cluster, max(self.servers) + 1, capacity, seeds)
         self.set_clock(new)
         self.servers[new.node_id] = new
         self.machines.append(new)
         return new
+
+    def clone(self, original: Server, is_snapshot: bool) -> Server:
+        """Returns a machine with the same disk and node id, and with an address of its own."""
+        clone = Server(self.cluster, original.node_id, original.disk.capacity, original.seeds)
+        clone.address = self.cluster.address_of(CLONES + original.node_id)
+        clone.insert(original.disk.snapshot() if is_snapshot else original.disk.copy())
+        self.set_clock(clone)
+        self.machines.append(clone)
+        return clone
 
     def set_clock(self, server: Server, ahead_ms: int = 0) -> None:
         server.clock.wrong_ms = self._calendar.wrong_ms + ahead_ms

@@ -18,6 +18,12 @@ DESTRUCTIVE = {
 }
 
 
+def check_one_cluster(site: Premises) -> None:
+    serving = (one.parts for one in site.servers.values() if one.is_serving)
+    ids = {one.controller.image.cluster_id for one in serving if one}
+    must(len(ids) <= 1, "Q3: following the advice has formed a second cluster")
+
+
 def check_order(found: Sequence[Finding]) -> None:
     for finding in found:
         destroys = [step.action in DESTRUCTIVE for step in finding.steps]

@@ -168,9 +168,7 @@ class Site(TieredCluster):
         other.store, other.kept = self.store, self.kept
         other.mount(self.store)
         for node_id, disk in self.disks.items():
-            other.disks[node_id] = twin = disk.copy()
-            for path, file in disk._names.items() if is_snapshot else ():
-                twin._names[path].file_identity = file.file_identity
+            other.disks[node_id] = disk.snapshot() if is_snapshot else disk.copy()
         return other
 
     def mount(self, store: GatedStore | None, *node_ids: int) -> None:
