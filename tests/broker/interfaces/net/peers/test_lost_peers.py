@@ -17,9 +17,9 @@ import msgspec
 import pytest
 
 from quorate_broker.core.raft.messages import Message, Peer
-from quorate_broker.interfaces.net.peers import dialer, rpc
+from quorate_broker.interfaces.net.peers import dialer, mesh, rpc
 from quorate_broker.interfaces.net.peers.acceptor import HANDSHAKE_TIMEOUT_MS
-from quorate_broker.interfaces.net.peers.handshake import Hello, Welcome
+from quorate_broker.interfaces.net.peers.handshake import BULK_HEARTBEATS_SINCE, Hello, Welcome
 from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.interfaces.net.peers.peer_connections import ALIVE_TIMEOUT_MS, IDLE_TIMEOUT_MS
@@ -99,6 +99,7 @@ class MeshHarness:
         self.peers.cluster_id = "c1"
         self.dialled: asyncio.Queue[tuple[str, Line]] = asyncio.Queue()
         self.boot = "first"
+        self.version = 1
         self.writers: list[asyncio.StreamWriter] = []
 
     async def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -109,7 +110,7 @@ class MeshHarness:
         if frame is None:
             return
         hello = msgspec.msgpack.decode(frame.head, type=Hello)
-        line.send(Kind.WELCOME, Welcome(1, "c1", 2, TWO.incarnation, None, self.boot))
+        line.send(Kind.WELCOME, Welcome(self.version, "c1", 2, TWO.incarnation, None, self.boot))
         self.dialled.put_nowait((hello.line, line))
 
     async def call(self, purpose: str = "control", greet: bool = True) -> Line:
@@ -179,6 +180,34 @@ def test_a_peer_that_connects_from_a_new_process_is_redialled_at_once() -> None:
         await harness.until(lambda: harness.handler.events.count("connected") == 2)
         assert harness.handler.events == ["connected", "lost", "connected"]
         assert harness.peers.alive(2)
+
+    run(test)
+
+
+@pytest.mark.parametrize("is_moving", [True, False])
+def test_a_link_closes_if_its_records_are_stuck_but_not_if_they_are_slow(
+    is_moving: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Heartbeats arrive all the time, while one large frame takes 20 s or never arrives."""
+
+    monkeypatch.setattr(mesh, "CHECK_INTERVAL_S", 3_600)  # only the test's own checks count
+
+    async def test(harness: MeshHarness) -> None:
+        harness.version = BULK_HEARTBEATS_SINCE
+        await harness.lines()
+        await harness.until(lambda: "connected" in harness.handler.events)
+        control, bulk = await harness.call(), await harness.call("bulk")
+        frame = b"".join(rpc.encode(Kind.SOFT, 0, bytes(1_000)))
+        silent = harness.peers._registry.remotes[2].silent_checks
+        for at in range(40 if is_moving else IDLE_TIMEOUT_MS // 500 + 1):
+            control.send(Kind.SOFT, b"heartbeat")
+            bulk.writer.write(frame[at : at + is_moving])
+            await harness.until(lambda: not (silent["control"] or (is_moving and silent["bulk"])))
+            harness.watch(500)
+        if is_moving:
+            assert "lost" not in harness.handler.events
+        else:
+            await control.ended()
 
     run(test)
 
