@@ -120,7 +120,9 @@ class Relay:
         self._silent = Counter({one: self._silent[one] + 1 for one in silent})
         for node_id in tuple(self._tasks):
             route = self._routes.get(node_id)
-            is_sound = route is None or (route.via in heard and self._may_trust(route.peer))
+            is_sound = route is None or (
+                self._silent[route.via] < SILENT_REVIEWS and self._may_trust(route.peer)
+            )
             if node_id not in self._silent or not is_sound:
                 self._close(node_id)
         for node_id in silent:
@@ -162,11 +164,11 @@ class Relay:
             await asyncio.sleep(PAUSE_PER_NEIGHBOUR_S * max(1, len(neighbours)))
 
     async def _open_route(self, node_id: int, via: int) -> _Route:
-        greeting = Greeting(self._local.hello(CONTROL))
+        greeting = Greeting(self._local.hello(CONTROL, node_id))
         answer = await self._post(via, node_id, greeting, (), GREETING_TIMEOUT_MS)
         welcome = msgspec.msgpack.decode(answer, type=Welcome)
         peer = Peer(node_id, welcome.incarnation)
-        if welcome.refused is not None or not self._may_trust(peer):
+        if welcome.refused or self._local.is_forked(welcome) or not self._may_trust(peer):
             raise PeerLost(welcome.refused)
         if welcome.last_start and not self._handler.on_last_start(welcome.last_start):
             raise PeerLost("it knows a later start of this broker, with another data directory")
