@@ -158,6 +158,7 @@ class NodeSettings:
         2_000,
         "How long a seed with an empty disk listens for the members of an existing cluster before"
         " it forms a new one. Members call at least every 1.5 seconds",
+        unit="ms",
         minimum=0,
         maximum=600_000,
     )
