@@ -111,7 +111,7 @@ def test_each_variable_without_a_meaning_is_named_once_and_without_its_value():
     ("variables", "message"),
     [
         ({"NUM_PARTITIONS": "x"}, "KAFKA_NUM_PARTITIONS: must be an integer"),
-        ({"DELETE_TOPIC_ENABLE": "false"}, "cannot be turned off"),
+        ({"TRANSACTION_TWO_PHASE_COMMIT_ENABLE": "true"}, "is not supported"),
         ({"LISTENERS": "kafka:9092"}, "must be NAME://HOST:PORT"),
         ({"LISTENERS": "SECURE://:9092"}, "map the listener SECURE"),
         ({"LISTENERS": "PLAINTEXT://:1", "ADVERTISED_LISTENERS": "SSL://a:1"}, "add SSL to"),

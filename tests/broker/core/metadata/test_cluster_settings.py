@@ -201,3 +201,16 @@ def test_new_defaults_of_topics_count_for_the_next_topic(leader: Leader) -> None
     leader.machine.configure(Defaults(5, 1))
     leader.do(commands.CreateTopics((commands.NewTopic("t"),)))
     assert len(leader.image.topics["t"].partitions) == 5
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [("delete.topic.enable", "false"), ("log.retention.minutes", "-1"), ("log.roll.hours", "1")],
+)
+def test_a_setting_that_older_brokers_would_ignore_waits_for_them(name: str, text: str) -> None:
+    leader = Leader()
+    leader.register(records.SCRIPT_SETTINGS - 1, 1, 2, 3)
+    assert "needs feature level" in leader.change(put={name: text}).problems[name]
+    assert not leader.change(put={"delete.topic.enable": "true"}).problems
+    leader.register(records.SCRIPT_SETTINGS, 1, 2, 3)
+    assert not leader.change(put={name: text}).problems

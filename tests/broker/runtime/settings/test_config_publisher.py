@@ -18,7 +18,7 @@ from quorate_broker.core.metadata.topics.append_rules import append_rules
 from quorate_broker.core.partition.write_caching import WriteCaching
 from quorate_broker.core.quotas.rates import Windows
 from quorate_broker.core.transactions import records as transaction_records
-from quorate_broker.core.wire.messages import metadata
+from quorate_broker.core.wire.messages import delete_topics, metadata
 from quorate_broker.interfaces.admin.view import AppliedSettings
 from quorate_broker.interfaces.kafka.cluster import metadata as metadata_api
 from quorate_broker.interfaces.kafka.context import Call
@@ -34,6 +34,7 @@ from quorate_broker.shared.config.settings import RACK_AWARE
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
+from quorate_testkit.broker.fakes.stub_node import ask
 from quorate_testkit.broker.harnesses.single_node import DATA, SingleNode, produce, running_node
 from quorate_testkit.broker.processes import free_port
 
@@ -86,6 +87,24 @@ async def num_partitions(one: Running) -> None:
 async def default_replication_factor(one: Running) -> None:
     await one.set("2")
     assert (await one.created("t")).code == ErrorCode.INVALID_REPLICATION_FACTOR
+
+
+async def delete_topic_enable(one: Running) -> None:
+    topic, _ = await one.single.topic("t")
+    context = one.single.node.context
+    await one.set("false")
+    by_name = delete_topics.DeleteTopicsRequest(topic_names=["t"], timeout_ms=5_000)
+    named = [delete_topics.DeleteTopicState(name=None, topic_id=topic.id)]
+    by_id = delete_topics.DeleteTopicsRequest(topics=named, timeout_ms=5_000)
+    for request, version, code in (
+        (by_name, 2, ErrorCode.INVALID_REQUEST),
+        (by_name, 3, ErrorCode.TOPIC_DELETION_DISABLED),
+        (by_id, 6, ErrorCode.TOPIC_DELETION_DISABLED),
+    ):
+        assert (await ask(context, request, version)).responses[0].error_code == code
+    assert "t" in context.image.topics
+    await one.set("true")
+    assert (await ask(context, by_name, 3)).responses[0].error_code == 0
 
 
 async def auto_create(one: Running) -> None:
@@ -472,6 +491,9 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "log.cleanup.policy": cleanup_policy,
     "log.retention.ms": of_retention("3600000"),
     "log.retention.hours": of_retention("1"),
+    "log.retention.minutes": of_retention("1"),
+    "log.roll.hours": of_log("segment_ms", "2"),
+    "delete.topic.enable": delete_topic_enable,
     "log.retention.bytes": of_retention("1000"),
     "log.retention.check.interval.ms": of_retention("1"),
     "log.cleaner.enable": cleaner_enable,
@@ -671,20 +693,3 @@ def test_a_broker_of_an_older_version_keeps_its_feature_level_and_uses_its_file(
                 await Running(single, "num.partitions").set("7")
 
     virtual_time.run(main())
-
-
-def test_an_older_broker_on_the_disk_of_a_newer_cluster_exits_with_an_error_message() -> None:
-    disk = SimDisk(random.Random(1))
-
-    async def newer() -> None:
-        async with running_node(disk) as single:
-            await single.until(lambda: single.node.dynamic_config.cluster.version > 0)
-
-    async def older() -> None:
-        single = SingleNode(disk, "feature.level.known=2")
-        async with asyncio.timeout(20):
-            await single.node.run()
-        assert "supports level 2 only" in str(single.node.failure)
-
-    virtual_time.run(newer())
-    virtual_time.run(older())

@@ -38,6 +38,8 @@ def test_each_setting_has_a_description_and_a_unit() -> None:
 
 READ_WHILE_LOADING = {
     "log.retention.hours",
+    "log.retention.minutes",
+    "log.roll.hours",
     "ssl.client.auth",
     "ssl.enabled.protocols",
     "ssl.keystore.key.location",

@@ -10,10 +10,10 @@ from collections.abc import Collection, Sequence
 from quorate_broker.cli import output
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.shared.config.definitions import time_units
 from quorate_broker.shared.text import counted
 
 PATH = "/v1/cluster_config"
-_MS, _HOURS = "log.retention.ms", "log.retention.hours"
 
 
 def list_all(session: Session, chosen: Namespace) -> None:
@@ -34,12 +34,13 @@ def get(session: Session, chosen: Namespace) -> None:
 
 
 def _note_override(session: Session, names: Collection[str]) -> None:
-    """Two settings give the retention time. Say so if the other one is in effect."""
-    if _MS in names or _HOURS in names:
-        own = session.admin.call("GET", f"{PATH}?include_defaults=false")
-        used = _MS if _MS in own else _HOURS
-        if used in own and used not in names:
-            output.note(f"The retention time comes from {used}={own[used]} instead.")
+    """Several settings give the same time in different units. Say so if another is in effect."""
+    for what, synonyms in ("retention", time_units.RETENTION), ("roll", time_units.ROLL):
+        if any(name in names for name in synonyms):
+            own = session.admin.call("GET", f"{PATH}?include_defaults=false")
+            used = next((name for name in synonyms if name in own), None)
+            if used is not None and used not in names:
+                output.note(f"The {what} time comes from {used}={own[used]} instead.")
 
 
 def _read(session: Session, name: str) -> object:

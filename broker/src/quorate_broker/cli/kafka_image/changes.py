@@ -11,9 +11,10 @@ import math
 
 from quorate_broker.cli.kafka_image.translation.properties import split
 from quorate_broker.shared import config
+from quorate_broker.shared.config.definitions import time_units
 from quorate_broker.shared.config.dynamic_config import ClusterConfig, Texts, text_of
 
-_MS, _HOURS, _POLICY = "log.retention.ms", "log.retention.hours", "log.cleanup.policy"
+_MS, _POLICY = "log.retention.ms", "log.cleanup.policy"
 RETENTION = (
     *(_MS, _POLICY, "log.retention.bytes", "log.cleaner.delete.retention.ms"),
     *("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
@@ -35,7 +36,7 @@ def decide(before: Texts, wanted: Texts, stored: Texts, *, is_alone: bool) -> Ch
     """Compare the variables of the last start and of this one with the cluster's settings."""
     found = Changes(dict(wanted))
     current, proposed = _resolve(stored), _resolve(wanted)
-    for name in sorted({_MS if one == _HOURS else one for one in (*before, *wanted)}):
+    for name in sorted({time_units.list_synonyms(one)[0] for one in (*before, *wanted)}):
         old, new, actual = (_select(name, texts) for texts in (before, wanted, stored))
         if new == actual or name not in config.SETTINGS:
             continue
@@ -58,8 +59,8 @@ def decide(before: Texts, wanted: Texts, stored: Texts, *, is_alone: bool) -> Ch
 
 
 def _select(name: str, texts: Texts) -> dict[str, str]:
-    """The two settings for the retention time change together, because one overrides the other."""
-    return {one: texts[one] for one in ((_MS, _HOURS) if name == _MS else (name,)) if one in texts}
+    """The settings that give one time change together, because one overrides the others."""
+    return {one: texts[one] for one in time_units.list_synonyms(name) if one in texts}
 
 
 def _resolve(texts: Texts) -> config.Settings:

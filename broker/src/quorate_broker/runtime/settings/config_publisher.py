@@ -132,7 +132,12 @@ class ConfigPublisher:
             ("disk.threads",), lambda: self._disks.resize(dynamic_config.current.disk_threads)
         )
         dynamic_config.on_change(
-            ("num.partitions", "default.replication.factor", *tiered_topics.CLUSTER_SETTINGS),
+            (
+                "num.partitions",
+                "default.replication.factor",
+                "delete.topic.enable",
+                *tiered_topics.CLUSTER_SETTINGS,
+            ),
             lambda: parts.controller.configure(dynamic_config.current),
         )
         dynamic_config.on_change(

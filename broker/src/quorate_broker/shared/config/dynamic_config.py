@@ -24,13 +24,13 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from typing import Any
 
 from quorate_broker.shared.config.compatibility import accepted, kafka_settings
-from quorate_broker.shared.config.definitions import defaults
+from quorate_broker.shared.config.definitions import defaults, time_units
 from quorate_broker.shared.config.listeners import Listener
-from quorate_broker.shared.config.loading.complete import cross_problems, retention_ms
+from quorate_broker.shared.config.loading.complete import cross_problems
 from quorate_broker.shared.config.loading.load import nearest
 from quorate_broker.shared.config.setting import Scope, Setting
 from quorate_broker.shared.config.settings import SETTINGS, Settings
@@ -38,7 +38,6 @@ from quorate_broker.shared.config.settings import SETTINGS, Settings
 Texts = Mapping[str, str]
 """The values of the settings that were set, as text, under their Kafka names."""
 
-_HOURS, _RETENTION = SETTINGS["log.retention.hours"], SETTINGS["log.retention.ms"]
 _REREAD = [
     row.attribute for row in SETTINGS.values() if row.scope is Scope.NODE and not row.needs_restart
 ]
@@ -156,7 +155,7 @@ class DynamicConfig:
             for name in defaults.FORMER
             if name not in self.file.given and self.file[name] == SETTINGS[name].default
         }
-        return _with_values(self.file, former)
+        return _with_values(self.file, former, self.file.given)
 
     def _from_cluster(self, cluster: ClusterConfig) -> Settings:
         values: dict[str, object] = {
@@ -181,13 +180,17 @@ class DynamicConfig:
                 values[name] = value
         self.unknown, self.invalid = tuple(unknown), tuple(invalid)
         self.without_effect = frozenset(ignored)
-        return _with_values(self.file, values)
+        return _with_values(self.file, values, cluster.all_brokers)
 
 
-def _with_values(base: Settings, values: Mapping[str, object]) -> Settings:
+def _with_values(base: Settings, values: Mapping[str, object], given: Container[str]) -> Settings:
     fields = {SETTINGS[name].attribute: value for name, value in values.items()}
     found = _replace(base, fields)
-    return _replace(found, {"log_retention_ms": retention_ms(found)})
+    times = {
+        "log_retention_ms": time_units.retention_ms(found, given),
+        "log_roll_ms": time_units.roll_ms(found, given),
+    }
+    return _replace(found, times)
 
 
 def _replace(base: Settings, fields: Mapping[str, Any]) -> Settings:
@@ -220,7 +223,7 @@ def problems(texts: Texts, before: Texts, *, one_broker: bool) -> dict[str, str]
     rows = ((SETTINGS.get(name), text) for name, text in texts.items())
     values = {row.name: _parse(row, text) for row, text in rows if row is not None}
     good = {name: value for name, value in values.items() if value is not None}
-    for sentence in cross_problems(_with_values(Settings(), good)):
+    for sentence in cross_problems(_with_values(Settings(), good, texts)):
         about = [name for name in changed if name in sentence]
         if about:
             found.setdefault(about[0], sentence)
@@ -255,10 +258,10 @@ def seeds(file: Settings) -> dict[str, str]:
         for row in SETTINGS.values()
         if row.scope is not Scope.NODE and is_given(file, row)
     }
-    if _HOURS.name in found and file.log_retention_ms == retention_ms(
-        dataclasses.replace(file, log_retention_ms=int(str(_RETENTION.default)))
-    ):
-        found.pop(_RETENTION.name, None)
+    for name, *coarser in (time_units.RETENTION, time_units.ROLL):
+        derived = _with_values(file, {name: SETTINGS[name].default}, ())
+        if not found.keys().isdisjoint(coarser) and derived[name] == file[name]:
+            found.pop(name, None)
     return found
 
 

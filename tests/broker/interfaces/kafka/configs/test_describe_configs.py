@@ -7,8 +7,11 @@ from typing import Any
 
 import pytest
 
+from quorate_broker.core.wire.messages import create_topics
 from quorate_broker.core.wire.messages import describe_configs as messages
 from quorate_broker.shared import config
+from quorate_broker.shared.config.compatibility import accepted
+from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.fakes.stub_node import StubNode, ask
 
 TOPIC, BROKER = 2, 4
@@ -67,3 +70,27 @@ def test_a_setting_with_its_default_value_is_the_topics_own(
     assert [(one.name, one.value, one.source) for one in default.synonyms] == [
         (of_brokers, value, 5)
     ]
+
+
+def test_the_default_replication_factor_is_the_one_that_a_new_topic_gets() -> None:
+    node = StubNode()
+    wanted = create_topics.CreatableTopic(name="t", num_partitions=1, replication_factor=-1)
+    (made,) = asyncio.run(ask(node, create_topics.CreateTopicsRequest(topics=[wanted]), 7)).topics
+    (one,) = described(node, BROKER, "1", ["default.replication.factor"])
+    assert made.replication_factor > 0
+    assert (one.value, one.config_source) == (str(made.replication_factor), 5)
+
+
+@pytest.mark.parametrize("name", accepted.OF_OTHER_VENDORS)
+def test_schema_validation_can_only_be_off_and_is_listed_only_if_it_is_set(name: str) -> None:
+    node = StubNode()
+    for topic, value, code in ("off", "false", 0), ("on", "true", ErrorCode.INVALID_CONFIG):
+        own = [create_topics.CreatableTopicConfig(name=name, value=value)]
+        wanted = create_topics.CreatableTopic(
+            name=topic, num_partitions=1, replication_factor=1, configs=own
+        )
+        request = create_topics.CreateTopicsRequest(topics=[wanted])
+        assert asyncio.run(ask(node, request, 7)).topics[0].error_code == code
+    node.topic("other")
+    assert [one.value for one in described(node, TOPIC, "off", [name])] == ["false"]
+    assert described(node, TOPIC, "other", [name]) == []

@@ -46,6 +46,11 @@ def always_up(node_id: int) -> bool:
     return True
 
 
+def automatic_factor(image: Image) -> int:
+    """Returns the replication factor that `default.replication.factor=-1` stands for."""
+    return min(AUTOMATIC_FACTOR, len(eligible_brokers(image)))
+
+
 def eligible_brokers(image: Image) -> tuple[Member, ...]:
     """Return the brokers that may get new replicas: those that are neither draining nor lost."""
     return tuple(
@@ -140,7 +145,7 @@ class Topics:
             rows = self._resolve_assignment(new)
         elif new.replication_factor == -1 and (new.internal or new.name == SCHEMAS_TOPIC):
             # As in Kafka, these topics do not follow default.replication.factor.
-            rows = self._place_replicas(new.partitions, self._automatic_factor(), start)
+            rows = self._place_replicas(new.partitions, automatic_factor(self._image), start)
         else:
             rows = self._place_replicas(new.partitions, new.replication_factor, start)
         topic_id = str(self._new_topic_id())
@@ -185,10 +190,7 @@ class Topics:
         """Returns the configured factor, or else the number of eligible brokers, at most 3."""
         if self.defaults.replication_factor != -1:
             return self.defaults.replication_factor
-        return self._automatic_factor()
-
-    def _automatic_factor(self) -> int:
-        return min(AUTOMATIC_FACTOR, len(eligible_brokers(self._image)))
+        return automatic_factor(self._image)
 
     def _resolve_assignment(self, new: NewTopic) -> tuple[tuple[Member, ...], ...]:
         assert new.assignments is not None
@@ -210,6 +212,11 @@ class Topics:
         results = []
         gone: set[uuid.UUID] = set()
         for name, topic_id, topic in self._find_topics(command):
+            if not self.defaults.settings.delete_topic_enable:
+                message = "Topic deletion is disabled. To allow it, set delete.topic.enable=true."
+                shown, code = topic.name if topic else name, ErrorCode.TOPIC_DELETION_DISABLED
+                results.append(TopicResult(shown, code, message, topic_id))
+                continue
             if topic is None or topic.id in gone:
                 code = (
                     ErrorCode.UNKNOWN_TOPIC_ID

@@ -12,9 +12,9 @@ import math
 from quorate_broker.core.metadata import snapshot
 from quorate_broker.shared import config
 from quorate_broker.shared.config import dynamic_config
+from quorate_broker.shared.config.definitions import time_units
 
 _MS, _HOURS = "log.retention.ms", "log.retention.hours"
-_HOUR_MS = 3_600_000
 
 
 def effective(file: config.Settings, state: snapshot.State) -> config.Settings:
@@ -30,12 +30,12 @@ def overrides(file: config.Settings, old: snapshot.State) -> dict[str, str]:
     found, stored = dynamic_config.seeds(file), old.settings.get(0, {})
     before = effective(config.Settings(), old)
     kept_ms = before.log_retention_ms
-    if all({_MS, _HOURS} & one.keys() for one in (found, stored)) and _exceeds(
+    if all(one.keys() & time_units.RETENTION for one in (found, stored)) and _exceeds(
         kept_ms, file.log_retention_ms
     ):
         found[_MS] = str(kept_ms)
         if _HOURS in found:  # it applies if the milliseconds equal their default
-            found[_HOURS] = str(config.Settings().log_retention_ms // _HOUR_MS)
+            found[_HOURS] = str(config.Settings().log_retention_ms // time_units.HOUR_MS)
     for name in stored.keys() & {"log.retention.bytes", "offsets.retention.minutes"}:
         if _exceeds(int(str(before[name])), int(str(file[name]))):
             found.pop(name, None)

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from quorate_broker.interfaces.kafka.client_metrics import settings as client_metrics
 from quorate_broker.shared import config
 from quorate_broker.shared.config.compatibility import accepted, kafka_settings
-from quorate_broker.shared.config.definitions import topic_config
+from quorate_broker.shared.config.definitions import time_units, topic_config
 from quorate_broker.shared.config.dynamic_config import is_given, text_of
 from quorate_broker.shared.config.group_configs import GROUP_CHOICES, GROUP_SETTINGS
 from quorate_broker.shared.config.setting import Kind
@@ -75,7 +75,7 @@ class Entry:
 
 
 _INT_MAX = (1 << 31) - 1
-_RETENTION_MS, _RETENTION_HOURS = "log.retention.ms", "log.retention.hours"
+_REPLICATION_FACTOR = "default.replication.factor"
 
 
 def list_for_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:
@@ -85,6 +85,8 @@ def list_for_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str])
         synonyms = ((name, own[name], Source.TOPIC), *inherited) if name in own else inherited
         yield _entry(name, row, synonyms, read_only=False)
     for name, one in accepted.BY_TOPICS.items():
+        if name in accepted.OF_OTHER_VENDORS and name not in own:
+            continue
         inherited = tuple(_accepted_synonyms(dynamic_config, one.row)) if one.name else ()
         synonyms = ((name, own[name], Source.TOPIC), *inherited) if name in own else inherited
         yield _ineffective_entry(name, one.row, synonyms)
@@ -135,12 +137,18 @@ def list_for_all_brokers(dynamic_config: config.DynamicConfig) -> Iterator[Entry
             yield _kafka_entry(name, reason, synonyms)
 
 
-def list_for_broker(dynamic_config: config.DynamicConfig) -> Iterator[Entry]:
-    """Lists all settings of this broker."""
+def list_for_broker(
+    dynamic_config: config.DynamicConfig, automatic_factor: int = -1
+) -> Iterator[Entry]:
+    """Lists all settings of this broker. Tools pass on the default replication factor, so
+    `automatic_factor` replaces its value -1."""
     settings = dynamic_config.current
     for name, row in config.SETTINGS.items():
         read_only = row.scope is config.Scope.NODE or name in dynamic_config.pinned
-        yield _entry(name, row, tuple(_broker_synonyms(dynamic_config, row)), read_only=read_only)
+        synonyms = tuple(_broker_synonyms(dynamic_config, row))
+        if name == _REPLICATION_FACTOR and settings.default_replication_factor == -1:
+            synonyms = ((name, str(automatic_factor), synonyms[0][2]), *synonyms[1:])
+        yield _entry(name, row, synonyms, read_only=read_only)
     for name, one in accepted.BY_BROKERS.items():
         yield _ineffective_entry(name, one.row, tuple(_accepted_synonyms(dynamic_config, one.row)))
     for name in sorted(dynamic_config.without_effect):
@@ -202,8 +210,9 @@ def _broker_synonyms(
 ) -> Iterator[Synonym]:
     """List a setting's synonyms in order of precedence (see `config.dynamic_config`)."""
     stored, name = dynamic_config.cluster, row.name
-    if name == _RETENTION_MS and not {name, _RETENTION_HOURS}.isdisjoint(stored.all_brokers):
-        source = Source.ALL_BROKERS  # log.retention.hours applies if log.retention.ms is not set
+    finest, *coarser = time_units.list_synonyms(name)
+    if name == finest and not stored.all_brokers.keys().isdisjoint(coarser):
+        source = Source.ALL_BROKERS
         yield name, stored.all_brokers.get(name, text_of(dynamic_config.current[name])), source
     elif name in dynamic_config.pinned or row.scope is config.Scope.NODE or not stored.version:
         if is_given(dynamic_config.file, row):

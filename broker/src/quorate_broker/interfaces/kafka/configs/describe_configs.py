@@ -18,7 +18,7 @@ from quorate_broker.core.metadata.mirrors import (
     ROLE_KEY,
     SELECTED_KEY,
 )
-from quorate_broker.core.metadata.topics import mirrored_topics
+from quorate_broker.core.metadata.topics import mirrored_topics, topics
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.messages import describe_configs as messages
 from quorate_broker.core.wire.writers import SharedArray
@@ -202,7 +202,8 @@ def _describe_broker(context: ConfigContext, call: Call, name: str) -> list[conf
     _check_broker(context, call, name)
     if not name:
         return list(config_entries.list_for_all_brokers(context.dynamic_config))
-    return list(config_entries.list_for_broker(context.dynamic_config))
+    factor = topics.automatic_factor(context.image)
+    return list(config_entries.list_for_broker(context.dynamic_config, factor))
 
 
 def _check_broker(context: ConfigContext, call: Call, name: str) -> None:

@@ -25,6 +25,7 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _BY_ID_SINCE_VERSION = 6
 _THROTTLED_SINCE_VERSION = 5
+_DISABLED_SINCE_VERSION = 3
 
 Answer = delete_topics.DeletableTopicResult
 
@@ -58,6 +59,9 @@ async def handle(
     for one in good:
         if answers[one].error_code:
             quota.refund(one)
+        is_disabled = answers[one].error_code == ErrorCode.TOPIC_DELETION_DISABLED
+        if is_disabled and call.version < _DISABLED_SINCE_VERSION:
+            answers[one].error_code = ErrorCode.INVALID_REQUEST
     return delete_topics.DeleteTopicsResponse(
         throttle_time_ms=quota.throttle_ms(), responses=[answers[one] for one in times]
     )

@@ -36,6 +36,8 @@ WATCHED_SETTINGS = (
     "log.retention.check.interval.ms",
     "restore.retention.hold.ms",
     "log.retention.hours",
+    "log.retention.minutes",
+    "log.roll.hours",
     "log.scrub.interval.ms",
     "storage.full.policy",
 )

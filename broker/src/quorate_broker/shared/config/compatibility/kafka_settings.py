@@ -155,11 +155,9 @@ REFUSED: Mapping[str, str] = {
     "use object.store.url instead; remove these settings, because they may contain secrets": """
         rlmm.config.* rsm.config.*
     """,
-    "use log.retention.ms": "log.retention.minutes",
     "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms": (
         "log.message.timestamp.difference.max.ms"
     ),
-    "use log.roll.ms": "log.roll.hours",
     "set quotas with kafka-configs instead": "quota.consumer.default quota.producer.default",
 }
 """The names of the rejected settings, grouped by reason."""

@@ -34,6 +34,14 @@ class StorageSettings:
         minimum=-1,
         maximum=9,
     )
+    delete_topic_enable: bool = row(
+        "delete.topic.enable",
+        Kind.BOOLEAN,
+        True,
+        "Whether topics can be deleted. If false, the brokers refuse every deletion, also those of"
+        " the Admin API and the operator",
+        scope=Scope.CLUSTER,
+    )
     auto_create_topics_enable: bool = row(
         "auto.create.topics.enable",
         Kind.BOOLEAN,
@@ -132,11 +140,27 @@ class StorageSettings:
         minimum=1024,
         maximum=1 << 30,
     )
+    log_roll_hours: int = shared(
+        "log.roll.hours",
+        168,
+        "The same as log.roll.ms in hours. It applies if log.roll.ms is not set",
+        unit="hours",
+        maximum=(1 << 31) - 1,
+    )
+    log_retention_minutes: int = shared(
+        "log.retention.minutes",
+        0,
+        "Retention time in minutes, which applies if log.retention.ms is not set. If -1, there is"
+        " no time limit. If 0, log.retention.hours applies",
+        unit="minutes",
+        minimum=-1,
+        maximum=(1 << 31) - 1,
+    )
     log_retention_hours: int = shared(
         "log.retention.hours",
         168,
-        "Retention time in hours, which applies if log.retention.ms is not set. If -1, there is"
-        " no time limit",
+        "Retention time in hours, which applies if neither log.retention.ms nor"
+        " log.retention.minutes is set. If -1, there is no time limit",
         unit="hours",
         minimum=-1,
         maximum=(1 << 31) - 1,

@@ -12,16 +12,16 @@ from urllib.parse import urlsplit
 
 from quorate_broker.shared.config import network, tls_files
 from quorate_broker.shared.config.compatibility import mapping_rules
+from quorate_broker.shared.config.definitions import time_units
 from quorate_broker.shared.config.definitions.security_settings import split_principals
 from quorate_broker.shared.config.listeners import Listener, resolve_listener
 from quorate_broker.shared.config.loading import unused_security
-from quorate_broker.shared.config.settings import SETTINGS, Settings
+from quorate_broker.shared.config.settings import Settings
 
 POD_ORDINAL = re.compile(r".*-(\d{1,5})")
 POD_ADDRESS = re.compile(
     r"(?P<name>[^.]+)-broker-\d+\.(?P=name)-brokers\.(?P<space>[^.]+)\.svc:\d+"
 )
-HOUR_MS = 3_600_000
 FIRST_FLANKING_ID = 101
 LAST_BROKER_ID = 99
 MAX_CLUSTER_NAME = 320
@@ -76,7 +76,8 @@ def complete(
         rpc_ssl_keystore_key_location=_fill_path(
             settings.rpc_ssl_keystore_key_location, pod, node_id
         ),
-        log_retention_ms=retention_ms(settings),
+        log_retention_ms=time_units.retention_ms(settings, settings.given),
+        log_roll_ms=time_units.roll_ms(settings, settings.given),
         admin_urls=tuple(map(_drop_user, settings.admin_urls)),
     )
     return completed, problems
@@ -190,14 +191,6 @@ def _rpc_address(settings: Settings, node_id: int) -> tuple[str, list[str]]:
     except ValueError as error:
         return "", [f"rpc.advertised.address: {error}"]
     return str(address), []
-
-
-def retention_ms(settings: Settings) -> int:
-    """Return the retention time. As in Kafka, log.retention.ms overrides log.retention.hours."""
-    hours = settings.log_retention_hours
-    if settings.log_retention_ms != SETTINGS["log.retention.ms"].default:
-        return settings.log_retention_ms
-    return hours * HOUR_MS if hours >= 0 else -1
 
 
 def _node_id_of_pod(role: str, pod: str) -> int:
