@@ -90,6 +90,7 @@ class History:
         self.write([era + 200])
         self.write(replaced[2:4], key=b"replaced")
         self._elect()
+        self.admin = admin.AdminClient(self._settings)  # the old one would keep its leader epoch
         self.write(replaced[4:], key=b"replaced")
         self._transact(aborted, commits=False)
         self._transact(range(era + 600, era + 603), commits=True)
