@@ -105,15 +105,15 @@ class PartitionReads(abc.ABC):
 def read_past_empty(
     scan: Callable[[int], list[memoryview]], offset: int, end_offset: int
 ) -> list[memoryview]:
-    """Reads batches from `offset` on. Empty batches come first only if no batch with records
-    follows them, because some clients stall at a response that compaction has emptied."""
-    last = read = scan(offset)
+    """Reads batches from `offset` on. Leading empty batches are returned only if no batch with
+    records follows them, because some clients stall at a response that compaction has emptied."""
+    first = read = scan(offset)
     while read and batch.is_empty(read[0]):
         offset = batch.parse_header(read[-1]).next_offset
-        last, read = read, _drop_empty(read)
+        read = _drop_empty(read)
         if not read and offset < end_offset:
             read = scan(offset)
-    return read or last
+    return read or first
 
 
 def _drop_empty(buffers: list[memoryview]) -> list[memoryview]:

@@ -39,7 +39,8 @@ TEXT = b"%040d"
 class ScenarioClient(Protocol):
     """A library connected to one cluster. Its methods raise `Refused` with Kafka's error code."""
 
-    codecs: Sequence[str]
+    @property
+    def codecs(self) -> Sequence[str]: ...
 
     def create(self, topic: str, partitions: int) -> None: ...
 
