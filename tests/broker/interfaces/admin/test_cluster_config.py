@@ -225,7 +225,6 @@ def test_features_are_active_available_or_not() -> None:
         "dashboard_sessions": "unavailable",
         "hosted_mirrors": "unavailable",
         "purged_aborts": "unavailable",
-        "script_settings": "unavailable",
         "mirrored_deletions": "unavailable",
         "topic_restore": "unavailable",
     }

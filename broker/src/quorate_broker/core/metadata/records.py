@@ -95,9 +95,6 @@ DASHBOARD_SESSIONS = 13
 PURGED_ABORTS = 14
 """The first level at which compaction removes abort markers. An older broker could still list such
 an abort in a Fetch response."""
-SCRIPT_SETTINGS = 14
-"""The first level with `delete.topic.enable=false`, `log.retention.minutes` and `log.roll.hours`.
-Older brokers ignore them, and could delete what they protect."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -125,7 +122,6 @@ FEATURES = {
     "dashboard_sessions": DASHBOARD_SESSIONS,
     "hosted_mirrors": HOSTED_MIRRORS,
     "purged_aborts": PURGED_ABORTS,
-    "script_settings": SCRIPT_SETTINGS,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
