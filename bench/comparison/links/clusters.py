@@ -37,6 +37,14 @@ PATIENCE_S = 300
 RACKS = 3
 WIDE_JVM = ("-Xmx256m", *kafka_tools.QUICK)
 """With Kafka's own options, a dozen JVMs would spend minutes of a small machine on compiling."""
+WIDE_SETTINGS = {
+    "broker.session.timeout.ms": 60_000,
+    "controller.quorum.fetch.timeout.ms": 10_000,
+    "controller.quorum.request.timeout.ms": 10_000,
+}
+"""They keep Kafka's controller in office while all JVMs start on the same cores."""
+_STARTING = threading.Lock()
+"""Clusters start one at a time, because elections fail on a machine that is too busy."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -86,9 +94,10 @@ def on_each_site(
             names = tuple(f"IP:{address(host)}" for host in range(1, hosts + 1))
             files = authority.certificate, authority.issue("broker", hosts=names)
             network = Network(folder, hosts, stack)
+            running.callback(network.kill_all)  # if another site fails, or the run is interrupted
             return list(measure(Site(variant, network, folder, *files, prepared.wait)))
 
-    with ThreadPool(threads) as pool:
+    with contextlib.ExitStack() as running, ThreadPool(threads) as pool:
         for _ in range(run.rounds):
             found = dict(
                 pool.imap_unordered(lambda variant: (variant, visit(variant)), chosen),
@@ -103,11 +112,12 @@ class Cluster:
         self._site, self.node_ids = site, node_ids
         self.bootstrap = ",".join(f"{address(node_id)}:{PORT}" for node_id in node_ids[:3])
         command = _KafkaSetup(site, node_ids).command if site.variant.is_kafka else self._command
-        self._processes = {one: site.network.start(one, command(one)) for one in node_ids}
         settings = {"bootstrap.servers": self.bootstrap, "reconnect.backoff.max.ms": "300"}
         self._admin = AdminClient({**settings, "log_level": 0})
         self.topics = Topics(self.bootstrap, len(node_ids))
-        _wait(self._has_all_brokers, f"all brokers of {site.variant.name}")
+        with _STARTING:
+            self._processes = {one: site.network.start(one, command(one)) for one in node_ids}
+            _wait(self._has_all_brokers, f"all brokers of {site.variant.name}")
 
     def _command(self, node_id: int) -> list[str]:
         site, here = self._site, address(node_id)
@@ -185,7 +195,8 @@ class _KafkaSetup:
 
     def __init__(self, site: Site, node_ids: Sequence[int]) -> None:
         self._site, self._voters = site, node_ids[:3]
-        self._jvm = apache_kafka.JVM if len(node_ids) <= 3 else WIDE_JVM
+        is_wide = len(node_ids) > len(self._voters)
+        self._jvm, self._more = (WIDE_JVM, WIDE_SETTINGS) if is_wide else (apache_kafka.JVM, {})
         self._cluster_id = apache_kafka.new_cluster_id()
         self._store = site.folder / "broker.pem"
         self._store.write_text(
@@ -194,7 +205,7 @@ class _KafkaSetup:
 
     def command(self, node_id: int) -> list[str]:
         file, data = (self._site.folder / f"{name}-{node_id}" for name in ("settings", "data"))
-        settings = {**self._settings(node_id), "log.dirs": data}
+        settings = {**self._settings(node_id), **self._more, "log.dirs": data}
         file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         jars = ("-cp", f"{kafka_jars.fetch()}/*")
         data.mkdir()

@@ -94,9 +94,13 @@ class _Link:
         done_s = next(at_s for at_s, one in self._carried if last - one <= (last - first) / 200)
         return max(STEP_S, done_s - self.began_s)
 
-    def figures(self, written_bytes: int) -> dict[str, float]:
+    def carried_per_byte(self, written_bytes: int) -> float:
+        """A result below 1 means that a follower still lacks records."""
         carried = self._carried[-1][1] - self._carried[0][1]
-        figures = {CARRIED: carried / FOLLOWERS / max(LARGE_BYTES, written_bytes)}
+        return carried / FOLLOWERS / max(LARGE_BYTES, written_bytes)
+
+    def figures(self, written_bytes: int) -> dict[str, float]:
+        figures = {CARRIED: self.carried_per_byte(written_bytes)}
         if not self._site.variant.is_kafka:  # a JVM grows until it has touched its whole heap
             figures[GROWTH] = (self._most_resident - self._first_resident) / 1e6
         return figures
@@ -132,10 +136,10 @@ def _fill_link(site: Site, cluster: Cluster, rate: int, seconds: int) -> dict[st
             if all(one.is_done for one in writers):
                 break
         latencies = {f"quiet p{n}, ms": quiet.latency_ms(link.began_s, n / 100) for n in (50, 99)}
-        for _ in link.steps(GRACE_S):
-            if link.last_second_mb() < rate / 4:
+        for _ in link.steps(seconds + GRACE_S):
+            written = sum(one.acknowledged for one in writers) * LARGE_BYTES
+            if link.last_second_mb() < rate / 4 and link.carried_per_byte(written) >= 1:
                 break
-        written = sum(one.acknowledged for one in writers) * LARGE_BYTES
     use = 100 * FOLLOWERS * written / 1e6 / link.busy_s() / rate
     return {"use of the link, %": use, **latencies, **link.figures(written)}
 
@@ -160,7 +164,8 @@ def _narrow(run: Run, site: Site) -> Rows:
         link.watch(1)
         for _ in link.steps(RECOVERY_LIMIT_S - 1):
             has_room = link.last_second_mb() < WIDE_MB_PER_S * (1 + LOAD_SHARE) / 2
-            if has_room and steady.latency_ms(time.perf_counter() - 1, 1) < 500:
+            is_copied = link.carried_per_byte((steady.acknowledged - before) * LARGE_BYTES) > 0.98
+            if has_room and is_copied and steady.latency_ms(time.perf_counter() - 1, 1) < 500:
                 break
         figures = {"recovery, s": time.perf_counter() - widened_s}
         figures["slowest commit, s"] = steady.latency_ms(link.began_s, 1) / 1000
@@ -187,8 +192,8 @@ NARROWING = CostCase(
     "A link that is briefly narrow",
     f"""A steady load uses {LOAD_SHARE:.0%} of a leader's link of {WIDE_MB_PER_S} MB/s. For
     {NARROW_S} s, the link carries only {NARROW_MB_PER_S} MB/s. The cluster has recovered when the
-    link has room again and commits take less than half a second. The link needs
-    {_BACKLOG_MB / WIDE_MB_PER_S / (1 - LOAD_SHARE):.1f} s for the backlog, and the measurement ends
-    after {RECOVERY_LIMIT_S} s. The four clusters run at the same time.""",
+    link has carried the backlog, has room again, and commits take less than half a second. The
+    link needs {_BACKLOG_MB / WIDE_MB_PER_S / (1 - LOAD_SHARE):.1f} s for the backlog, and the
+    measurement ends after {RECOVERY_LIMIT_S} s. The clusters run at the same time.""",
     measure_narrowing,
 )

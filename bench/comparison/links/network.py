@@ -38,6 +38,8 @@ class Network:
         """Closing `stack` ends the processes of all hosts, and removes the network."""
         self._folder, self._stack = folder, stack
         self._namespaces: dict[int, int] = {}
+        self._processes: list[subprocess.Popen[bytes]] = []
+        stack.callback(self.kill_all)
         devices = [self._add_host(host) for host in range(hosts + 1)]
         self._enter(CLIENTS)
         program, shared = folder / "forwarder", folder / "links"
@@ -93,9 +95,14 @@ class Network:
                 stderr=log,
                 pass_fds=descriptors,
             )
-        self._stack.callback(process.wait)
-        self._stack.callback(process.kill)
+        self._processes.append(process)
         return process
+
+    def kill_all(self) -> None:
+        for process in self._processes:
+            process.kill()
+        for process in self._processes:
+            process.wait()
 
     def log_file(self, host: int) -> pathlib.Path:
         return self._folder / f"host-{host}.log"
