@@ -21,7 +21,7 @@ import struct
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from pathlib import Path, PurePosixPath
 from typing import IO, NamedTuple
 
@@ -37,6 +37,9 @@ _UNSUPPORTED = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.E
 _FS_IOC_GETVERSION = 0x80087601
 _PR_SET_PDEATHSIG = 1
 _MACOS_OPEN_MAX = 10_240
+_SIOCOUTQ = 0x5411
+_TCP_INFO_BYTES = struct.Struct("120xQQ")
+"""The fields `tcpi_bytes_acked` and `tcpi_bytes_received` of Linux's `struct tcp_info`."""
 _PROC = Path("/proc")
 _LISTEN = "0A"
 """The state of a listening socket in /proc/net/tcp."""
@@ -218,6 +221,47 @@ def limit_unsent_bytes(connection: socket.socket, size: int) -> None:
     if hasattr(socket, "TCP_NOTSENT_LOWAT"):
         with contextlib.suppress(OSError):
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size)
+
+
+class TcpTraffic(NamedTuple):
+    """The kernel's byte counts of one connection."""
+
+    acknowledged: int = 0
+    received: int = 0
+    unacknowledged: int = 0
+    """The bytes in the send buffer, whether or not they have been sent."""
+
+
+def read_tcp_traffic(handle: int) -> TcpTraffic:
+    """Return zeros if the socket is closed, or if the system does not count its bytes."""
+    if IS_LINUX and handle >= 0:
+        with contextlib.suppress(OSError, struct.error), _borrowed_socket(handle) as connection:
+            info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_BYTES.size)
+            queued = int.from_bytes(fcntl.ioctl(handle, _SIOCOUTQ, bytes(4)), sys.byteorder)
+            acknowledged, received = _TCP_INFO_BYTES.unpack(info)
+            return TcpTraffic(acknowledged, received, queued)
+    return TcpTraffic()
+
+
+def find_connections(ports: Container[int]) -> list[int]:
+    """Return this process's sockets that are connected to one of these ports. Needs Linux."""
+    found = []
+    for handle in map(int, os.listdir(_PROC / "self/fd") if IS_LINUX else ()):
+        with contextlib.suppress(OSError), _borrowed_socket(handle) as connection:
+            peer = connection.getpeername()
+            if isinstance(peer, tuple) and peer[1] in ports:
+                found.append(handle)
+    return found
+
+
+@contextlib.contextmanager
+def _borrowed_socket(handle: int) -> Iterator[socket.socket]:
+    """Wrap a socket that belongs to other code, and leave it open. Raises OSError for a file."""
+    borrowed = socket.socket(fileno=handle)
+    try:
+        yield borrowed
+    finally:
+        borrowed.detach()
 
 
 @contextlib.contextmanager

@@ -28,6 +28,7 @@ from quorate_broker.interfaces.client import producer
 from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, Partition, Topic
 from quorate_broker.interfaces.client.partitioner import StickyPartitioner
 from quorate_broker.interfaces.client.sign_in import Credential
+from quorate_broker.shared import silence
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -174,7 +175,7 @@ class RemotePort:
 async def _look_up(attempt: Callable[[], Awaitable[T]]) -> T:
     """Run a request for a waiting HTTP client, and repeat it once if the connection was lost."""
     try:
-        async with asyncio.timeout(METADATA_SECONDS):
+        async with silence.Timeout(METADATA_SECONDS):
             try:
                 return await attempt()
             except KafkaError as error:

@@ -5,7 +5,6 @@ The brokers do not trust a flanking node, so each request carries its user's Aut
 
 from __future__ import annotations
 
-import asyncio
 import io
 import ssl
 from collections.abc import Callable, Sequence
@@ -16,10 +15,13 @@ from yarl import URL
 
 from quorate_broker.features.registry.calls import MEDIA_TYPE, Call, Caller, Reply
 from quorate_broker.features.registry.errors import Code, RegistryError
+from quorate_broker.interfaces.web.outgoing import FollowedConnector
+from quorate_broker.shared import silence
 
-TIMEOUT = aiohttp.ClientTimeout(total=45.0, sock_connect=3.0)
+CONNECT_S = 3.0
+TIMEOUT_S = 45.0
 SHORT_TIMEOUT_S = 6.0
-"""The timeout for each attempt of a request that can safely be retried."""
+"""How long an attempt may be silent, if its request can safely be retried."""
 MIN_ATTEMPTS = 3
 """The minimum number of attempts. Even a single URL is retried, because it may be a Kubernetes
 Service that sends the next attempt to another broker."""
@@ -35,9 +37,9 @@ class RemoteRegistry:
         self._urls = [url.rstrip("/") for url in urls]
         self._tls = tls
         self._session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=0, use_dns_cache=False),
+            connector=FollowedConnector(limit=0, use_dns_cache=False),
             cookie_jar=aiohttp.DummyCookieJar(),
-            timeout=TIMEOUT,
+            timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_S),
             middlewares=(_send_once,),
         )
 
@@ -47,7 +49,7 @@ class RemoteRegistry:
         for left in reversed(range(max(MIN_ATTEMPTS, len(self._urls)))):
             url = self._urls[0]
             try:
-                async with asyncio.timeout(SHORT_TIMEOUT_S if can_repeat and left else None):
+                async with silence.Timeout(SHORT_TIMEOUT_S if can_repeat and left else TIMEOUT_S):
                     reply = await self._send(url, caller, call)
             except (aiohttp.ClientError, OSError) as error:
                 problem = f"the registry at {url} did not answer: {str(error) or 'timed out'}"

@@ -7,6 +7,7 @@ Several requests may be in flight, and their responses come in the same order. R
 from __future__ import annotations
 
 import asyncio
+import functools
 import math
 import ssl
 import struct
@@ -19,8 +20,9 @@ from quorate_broker.core.wire.apis import BY_REQUEST, ApiKey
 from quorate_broker.core.wire.messages import api_versions
 from quorate_broker.interfaces.client import versions
 from quorate_broker.interfaces.client.address import Address
+from quorate_broker.shared import silence
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-from quorate_broker.shared.tcp import writing
+from quorate_broker.shared.tcp import traffic, writing
 
 SESSION_SHARE = 0.8
 """The part of a SASL session's lifetime during which a connection takes new requests."""
@@ -52,6 +54,7 @@ class KafkaConnection(asyncio.Protocol):
         self._received = bytearray()
         self._sent: deque[_Sent] = deque()
         self._last_id = 0
+        self._written_bytes = self._received_bytes = 0
         self.is_open = False
         self.lost_reason = "it closed the connection"
         self._offered: dict[int, versions.Range] = {ApiKey.API_VERSIONS: (0, 0)}
@@ -83,6 +86,8 @@ class KafkaConnection(asyncio.Protocol):
         frame = frames.encode_request(request, version, self._last_id, self._client_id)
         self._sent.append(sent)
         writing.write(self._transport, frame)
+        self._written_bytes += sum(map(len, frame))
+        stop_following = silence.follow(functools.partial(self._count_moved, self._written_bytes))
         try:
             return await sent.response
         except asyncio.CancelledError:
@@ -91,6 +96,14 @@ class KafkaConnection(asyncio.Protocol):
             if self._sent and self._sent[0] is sent:
                 self.abort()
             raise
+        finally:
+            stop_following()
+
+    def _count_moved(self, request_end: int) -> int:
+        """Count the bytes that bring a request nearer to its response. Later requests do not,
+        because the kernel of a broker that hangs still accepts them."""
+        undelivered = traffic.count_undelivered(self._transport) if self.is_open else 0
+        return min(request_end, self._written_bytes - undelivered) + self._received_bytes
 
     def close(self) -> None:
         if self.is_open:
@@ -126,6 +139,7 @@ class KafkaConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._received += data
+        self._received_bytes += len(data)
         while len(self._received) >= _SIZE.size:
             size: int = _SIZE.unpack_from(self._received)[0]
             if size > MAX_RESPONSE_BYTES or not self._sent:

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 
 from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import find_coordinator, metadata, produce
+from quorate_broker.shared import silence
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -25,6 +26,7 @@ ANY_BROKER = -2
 GROUP, TRANSACTION = 0, 1
 """The kinds of coordinators."""
 REQUEST_MS = 5_000
+"""How long a request waits while none of its bytes move."""
 RETRY_MS = 15_000
 """How long an operation is retried after a temporary error. This covers a leader election."""
 FIRST_BACKOFF_S = 0.025
@@ -175,7 +177,7 @@ class Gateway:
         if self._idle_s and self._idle_timer is None:
             self._close_if_idle()
         try:
-            async with asyncio.timeout((self._request_ms + wait_ms) / 1000):
+            async with silence.Timeout((self._request_ms + wait_ms) / 1000):
                 response = await self._transport.ask(node_id, request, version, wait_ms)
         except TimeoutError:
             message = "a broker did not answer in time; try again"

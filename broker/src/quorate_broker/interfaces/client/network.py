@@ -22,6 +22,7 @@ from quorate_broker.interfaces.client.address import Address
 from quorate_broker.interfaces.client.connection import KafkaConnection
 from quorate_broker.interfaces.client.gateway import ANY_BROKER
 from quorate_broker.interfaces.client.tokens import Tokens
+from quorate_broker.shared import silence
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 NEXT_ADDRESS_S = 0.5
@@ -79,7 +80,7 @@ class Dialer:
         with contextlib.ExitStack() as on_error:
             on_error.callback(connection.close)
             try:
-                async with asyncio.timeout(self.timeout_s):
+                async with silence.Timeout(self.timeout_s):
                     await connection.negotiate()
                     if credential is not None:
                         nonce = self.source.randbytes(18).hex()

@@ -25,6 +25,7 @@ RESPONSE_TIMEOUT_S: Final = 60.0
 REPEAT_S: Final = 60.0
 """How long a request is retried: long enough for a broker's restart or a leader election."""
 PAUSE_S: Final = 1.0
+PIECE_BYTES: Final = 16 << 10
 
 
 class Access(Protocol):
@@ -85,7 +86,7 @@ class AdminClient:
     ) -> tuple[int, bytes]:
         """Send `body`, which is JSON, and return the status and body of the response.
 
-        Raises OSError if no valid HTTP response arrives.
+        Raises OSError if no valid HTTP response arrives, or if no bytes move for `timeout_s`.
         """
         headers = {"Content-Type": "application/json"}
         if self.credentials:
@@ -95,7 +96,7 @@ class AdminClient:
             headers["Authorization"] = f"Bearer {self.token}"
         try:
             with contextlib.closing(self._connect(timeout_s)) as connection:
-                connection.request(method, path, body, headers)
+                _send_request(connection, method, path, body, headers)
                 response = connection.getresponse()
                 return response.status, response.read()
         except http.client.HTTPException as error:
@@ -113,6 +114,26 @@ class AdminClient:
         return http.client.HTTPSConnection(
             self.host, self.port, timeout=timeout_s, context=self.tls
         )
+
+
+def _send_request(
+    connection: http.client.HTTPConnection,
+    method: str,
+    path: str,
+    body: str | None,
+    headers: dict[str, str],
+) -> None:
+    """Send a long body in pieces, because the socket's timeout applies to each piece."""
+    if body is None or len(body) <= PIECE_BYTES:
+        connection.request(method, path, body, headers)
+        return
+    from quorate_broker.shared import portability
+
+    data = body.encode()
+    connection.request(method, path, None, {**headers, "Content-Length": str(len(data))})
+    portability.limit_unsent_bytes(connection.sock, PIECE_BYTES)
+    for at in range(0, len(data), PIECE_BYTES):
+        connection.send(data[at : at + PIECE_BYTES])
 
 
 def _make_client(access: Access) -> AdminClient:

@@ -7,7 +7,6 @@ own way. Read next: `json_text`.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import zlib
 from collections.abc import AsyncGenerator, Callable, Iterator
@@ -15,7 +14,7 @@ from collections.abc import AsyncGenerator, Callable, Iterator
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect, Request
 
-from quorate_broker.shared import pacing
+from quorate_broker.shared import pacing, silence
 
 PIECE_BYTES = 256 * 1024
 """The amount that is decompressed in one step, which takes the event loop about a millisecond."""
@@ -38,22 +37,24 @@ async def read_into(
     raise an exception to reject the request.
 
     Raises HTTPException: 400 (the body is truncated or does not match its Content-Encoding), 408
-    (timeout), 413 (too large) or 415 (unsupported Content-Encoding).
+    (no byte for `seconds`), 413 (too large) or 415 (unsupported Content-Encoding).
     """
     unpacker = _unpacker(request.headers.get("content-encoding", ""))
     length = request.headers.get("content-length", "")
     if length.isdecimal() and int(length[:20]) > max_bytes:
         raise _too_long(max_bytes)
     try:
-        async with asyncio.timeout(seconds):
-            async with contextlib.aclosing(_pieces(request, unpacker, max_bytes)) as pieces:
-                async for piece in pieces:
-                    body += piece
-                    count(len(piece))
-                    if len(body) > max_bytes:
-                        raise _too_long(max_bytes)
+        async with (
+            silence.Timeout(seconds),
+            contextlib.aclosing(_pieces(request, unpacker, max_bytes)) as pieces,
+        ):
+            async for piece in pieces:
+                body += piece
+                count(len(piece))
+                if len(body) > max_bytes:
+                    raise _too_long(max_bytes)
     except TimeoutError:
-        raise HTTPException(408, f"the body did not arrive within {seconds} s") from None
+        raise HTTPException(408, f"no more of the body arrived for {seconds} s") from None
     except ClientDisconnect:
         raise HTTPException(400, "the connection was closed before the end of the body") from None
     except (ValueError, zlib.error) as error:
@@ -66,6 +67,7 @@ async def _pieces(
 ) -> AsyncGenerator[bytes]:
     received, pacer = 0, pacing.Pacer()
     async for chunk in request.stream():
+        silence.note_progress()
         received += len(chunk)
         if received > max_bytes:
             raise _too_long(max_bytes)

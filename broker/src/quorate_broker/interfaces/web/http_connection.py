@@ -10,7 +10,7 @@ function `has_hung_up`, which returns whether the client has closed its side of 
 
 A client may close its sending side after the request (`nc` does) and still read the response. The
 server cannot distinguish such a client from a client that has disconnected, so the response must be
-complete within `HALF_CLOSED_SECONDS`. Read next: `serve`, which calls `close_if_stalled`.
+ready within `HALF_CLOSED_SECONDS`. Read next: `serve`, which calls `close_if_stalled`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import cast
 from uvicorn.protocols.http import h11_impl
 
 from quorate_broker.core.security.principal import ANONYMOUS
-from quorate_broker.shared.tcp import writing
+from quorate_broker.shared.tcp import traffic, writing
 
 STALLED_SECONDS = 60.0
 HEADER_SECONDS = 10.0
@@ -68,8 +68,8 @@ class HttpConnection(h11_impl.H11Protocol):
 
     def close_if_stalled(self, now: float) -> None:
         """Abort the connection if it has stalled. Called regularly with the time in seconds."""
-        since = self._half_closed_at
-        if since is not None and now - since >= HALF_CLOSED_SECONDS:
+        since, unsent = self._half_closed_at, traffic.count_backlog(self.transport)
+        if since is not None and now - since >= HALF_CLOSED_SECONDS and not unsent:
             self.transport.abort()
             return
         if not self._is_within_header:
@@ -79,7 +79,6 @@ class HttpConnection(h11_impl.H11Protocol):
         elif now - self._header_since >= HEADER_SECONDS:
             self.transport.abort()
             return
-        unsent = self.transport.get_write_buffer_size()
         if self._had_traffic or unsent != self._unsent or not self._waits_for_client(unsent):
             self._had_traffic, self._last_traffic_s, self._unsent = False, now, unsent
         elif now - self._last_traffic_s >= STALLED_SECONDS:

@@ -44,6 +44,8 @@ _FALLBACKS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
 }
 """The environment variables for each empty field of a location, in the order of precedence."""
 _PREFIXES = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
+_NO_TIMEOUT = datetime.timedelta(days=365)
+"""obstore limits the duration of every request, and has no way to turn that off."""
 _CONNECTION_OPTIONS = ("proxy_url", "proxy_excludes", "proxy_ca_certificate", "connect_timeout")
 
 
@@ -68,7 +70,7 @@ def connection_options(
     return {
         **{name: value for name, value in found.items() if value},
         "allow_http": location.endpoint.startswith("http://"),
-        "timeout": datetime.timedelta(milliseconds=location.timeout_ms),
+        "timeout": _NO_TIMEOUT,
     }
 
 

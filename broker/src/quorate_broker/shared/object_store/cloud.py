@@ -3,6 +3,10 @@
 Each object is written with a single request, so a crash leaves no unfinished multipart upload. The
 client's own retries are disabled, because `retrying` sets the deadlines for all stores. Credentials
 are read again every second, so that they can be rotated without a restart.
+
+A request ends when its bytes stop moving. obstore can detect that in a response, but its timeout
+for responses also runs during an upload. Uploads therefore have a client of their own, and are
+watched by `upload_progress`.
 """
 
 from __future__ import annotations
@@ -10,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import datetime
 import os
 import urllib.parse
 from collections.abc import Awaitable, Callable, Mapping
@@ -20,8 +25,15 @@ from urllib.request import getproxies, proxy_bypass
 from obstore import exceptions
 from obstore.store import AzureStore, GCSStore, S3Store
 
+from quorate_broker.shared import silence
 from quorate_broker.shared.config.store_location import StoreLocation
-from quorate_broker.shared.object_store import client_config, cloud_errors, store, tls_relay
+from quorate_broker.shared.object_store import (
+    client_config,
+    cloud_errors,
+    store,
+    tls_relay,
+    upload_progress,
+)
 from quorate_broker.shared.object_store.store import Piece, StoredObject, StoreError
 
 MAX_FILE_BYTES = 1 << 20
@@ -47,6 +59,9 @@ class _Connection:
     """A client, with what it was created from."""
 
     client: _Client
+    uploader: _Client
+    ports: frozenset[int]
+    """The ports that the clients may connect to."""
     inputs: object
     needs: _Needs
     relay: tls_relay.TlsRelay | None
@@ -62,8 +77,19 @@ class CloudStore:
         self._reload_at_s = 0.0
 
     async def put(self, key: str, *pieces: Piece) -> None:
-        store.check_size(store.check_key(key), sum(map(len, pieces)))
-        await self._request(lambda client: client.put_async(key, pieces, use_multipart=False))
+        async def upload(used: _Connection) -> None:
+            progress = upload_progress.UploadProgress(size)
+
+            async def has_moved() -> bool:
+                found = await asyncio.to_thread(upload_progress.read_connections, used.ports)
+                return progress.has_moved(found)
+
+            sending = used.uploader.put_async(key, pieces, use_multipart=False)
+            await silence.polled(sending, has_moved, look_s)
+
+        size, look_s = sum(map(len, pieces)), self._location.timeout_ms / 1000 / silence.LOOKS
+        store.check_size(store.check_key(key), size)
+        await self._send(upload)
 
     async def get(self, key: str) -> bytes:
         async def read(client: _Client) -> bytes:
@@ -77,9 +103,9 @@ class CloudStore:
         async def read(client: _Client) -> bytes | memoryview:
             try:
                 found = await client.get_range_async(key, start=start, length=max(length, 1))
-            except exceptions.GenericError:
+            except exceptions.GenericError as error:
                 # Stores report a range beyond the end as an error, each in its own way.
-                if (await client.head_async(key))["size"] > start:
+                if cloud_errors.is_silence(error) or (await client.head_async(key))["size"] > start:
                     raise
                 return b""
             return memoryview(found)[:length]
@@ -114,12 +140,24 @@ class CloudStore:
             await self._request(lambda client: client.delete_async(key), store.check_key(key))
 
     async def _request(self, send: Callable[[_Client], Awaitable[_T]], key: str = "") -> _T:
+        """Send a request without a body. It counts as moving until the client gives it up."""
+
+        async def followed(used: _Connection) -> _T:
+            stop_following = silence.follow(lambda: asyncio.get_running_loop().time())
+            try:
+                return await send(used.client)
+            finally:
+                stop_following()
+
+        return await self._send(followed, key)
+
+    async def _send(self, send: Callable[[_Connection], Awaitable[_T]], key: str = "") -> _T:
         """Send a request, and repeat it once for each new need that its error shows. `key` is an
         object that may be missing."""
         while True:
             used = await self._connection()
             try:
-                return await send(used.client)
+                return await send(used)
             except (exceptions.BaseError, OSError) as error:
                 self._reload_at_s = 0.0
                 self._needs = _Needs(
@@ -131,6 +169,9 @@ class CloudStore:
                 url = self._location.url
                 if used.relay is not None and (problem := used.relay.problem):
                     raise store.StoreUnavailableError(f"{url}: {problem}") from None
+                if cloud_errors.is_silence(error):
+                    message = f"no response within {self._location.timeout_ms / 1000:g} s"
+                    raise store.StoreUnavailableError(message) from None
                 raise cloud_errors.translate(error, url, key) from None
 
     async def _connection(self) -> _Connection:
@@ -149,6 +190,9 @@ def _connect(location: StoreLocation, needs: _Needs, current: _Connection | None
     """Return `current`, unless the needs, the credentials or the CA file have changed."""
     location = client_config.complete(location, os.environ)
     options, relay = client_config.connection_options(location, os.environ), None
+    proxies = [url for name, url in getproxies().items() if name != "no"]
+    proxies += [str(options["proxy_url"])] if "proxy_url" in options else []
+    ports = upload_progress.find_ports([location.endpoint, *proxies])
     if location.ca_file:
         options["root_certificate"] = authorities = _read(Path(location.ca_file))
         if needs.relay and "proxy_url" not in options and _can_relay(location):
@@ -163,15 +207,19 @@ def _connect(location: StoreLocation, needs: _Needs, current: _Connection | None
         config["checksum_algorithm"] = "SHA256"
     if current is not None and (current.inputs, current.needs) == ((config, options), needs):
         return current
-    client = _CLIENTS[location.scheme](
-        location.bucket,
-        prefix=location.path or None,
-        config=config,
-        client_options=options,
-        retry_config={"max_retries": 0},
-        credential_provider=_keys_without_token(config),
+    reading = {"read_timeout": datetime.timedelta(milliseconds=location.timeout_ms)}
+    client, uploader = (
+        _CLIENTS[location.scheme](
+            location.bucket,
+            prefix=location.path or None,
+            config=config,
+            client_options=options | more,
+            retry_config={"max_retries": 0},
+            credential_provider=_keys_without_token(config),
+        )
+        for more in (reading, {})
     )
-    return _Connection(client, (config, options), needs, relay)
+    return _Connection(client, uploader, ports, (config, options), needs, relay)
 
 
 def _can_relay(location: StoreLocation) -> bool:

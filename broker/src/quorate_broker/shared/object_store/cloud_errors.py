@@ -34,6 +34,11 @@ def has_ca_as_certificate(error: Exception) -> bool:
     return "CaUsedAsEndEntity" in str(error)
 
 
+def is_silence(error: Exception) -> bool:
+    """Whether the client has given up a response that stopped arriving."""
+    return "kind: Timeout" in str(error) and "Connect" not in str(error)
+
+
 def translate(error: Exception, url: str, key: str) -> StoreError:
     """`key` is an object that may be missing, or empty."""
     is_missing = isinstance(error, FileNotFoundError)

@@ -1,8 +1,8 @@
 """Deadlines and retries for any object store.
 
-A request may hang without an error, so each attempt has its own timeout. Repeating an operation is
-safe, because a repeated `put` writes the same bytes. This module uses only the event loop's time,
-and therefore also runs in the simulator. Read next: `directory`.
+A request may hang without an error, so each attempt ends when its bytes stop moving. Repeating an
+operation is safe, because a repeated `put` writes the same bytes. This module uses only the event
+loop's time, and therefore also runs in the simulator. Read next: `directory`.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import random
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from quorate_broker.shared import silence
 from quorate_broker.shared.object_store.store import (
     ObjectStore,
     Piece,
@@ -23,7 +24,8 @@ from quorate_broker.shared.object_store.store import (
 
 ATTEMPTS = 6
 TIMEOUTS_PER_OPERATION = 3
-"""The deadline of an operation with all its attempts, as a multiple of one attempt's timeout."""
+"""The deadline of an operation with all its attempts, as a multiple of one attempt's timeout. An
+attempt whose bytes were moving counts as one timeout at most."""
 _FIRST_BACKOFF_S = 0.25
 _THROTTLED_S = 1.0
 """The shortest wait after a request was throttled. Google Cloud Storage and Cloudflare R2 accept
@@ -63,9 +65,9 @@ class RetryingStore:
         deadline = now() + TIMEOUTS_PER_OPERATION * self._timeout_s
         attempts = 0
         while True:
-            backoff_s = 0.0
+            backoff_s, began_s = 0.0, now()
             try:
-                async with asyncio.timeout_at(min(deadline, now() + self._timeout_s)):
+                async with silence.Timeout(min(deadline - began_s, self._timeout_s)):
                     return await operation()
             except TimeoutError:
                 reason = f"no response within {self._timeout_s:g} s"
@@ -77,6 +79,7 @@ class RetryingStore:
                 reason = str(error)
             backoff_s += _FIRST_BACKOFF_S * 2**attempts * self._random.uniform(0.5, 1)
             attempts += 1
+            deadline += max(0, now() - began_s - self._timeout_s)
             if attempts == ATTEMPTS or now() + backoff_s >= deadline:
                 raise StoreUnavailableError(
                     f"cannot {action} in the object store after {attempts} attempts: {reason}"

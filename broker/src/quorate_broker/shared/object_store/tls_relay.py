@@ -17,6 +17,9 @@ import ssl
 import threading
 import urllib.parse
 
+from quorate_broker.shared import silence
+from quorate_broker.shared.tcp import traffic
+
 MAX_CONNECTIONS = 256
 BUFFER_BYTES = 256 << 10
 STALL_S = 60
@@ -79,5 +82,6 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     with contextlib.closing(writer), contextlib.suppress(OSError):
         while data := await reader.read(BUFFER_BYTES):
             writer.write(data)
-            async with asyncio.timeout(STALL_S):
+            async with silence.Timeout(STALL_S):
+                silence.follow(lambda: -traffic.count_undelivered(writer.transport))
                 await writer.drain()

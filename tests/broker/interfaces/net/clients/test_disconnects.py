@@ -257,8 +257,12 @@ def test_a_closing_connection_waits_only_a_limited_time_for_its_reader() -> None
             connection.close()
             await until(lambda: not connection.active)
             assert server.connections == 1
-            clock.now_ms += limits.frame_deadline_ms
-            await until(lambda: server.connections == 0)
+            for _ in range(100):  # the client's kernel takes some bytes at first
+                clock.now_ms += limits.frame_deadline_ms
+                await until(
+                    lambda: not server.connections or connection.idle_since_ms == clock.now_ms
+                )
+            assert server.connections == 0
             await client.close()
 
     asyncio.run(run())

@@ -19,6 +19,7 @@ from quorate_testkit.broker.clients.kafka_client import (
     until,
 )
 from quorate_testkit.broker.fakes.stub_node import StubClock, StubNode
+from quorate_testkit.broker.narrow_link import NarrowLink
 
 # Sweeps run at a quarter of the shortest deadline of the real clock: every 5 ms here. What they
 # judge by is the stub's clock, which only a test moves.
@@ -100,34 +101,90 @@ def test_a_frame_that_stays_incomplete_closes_its_connection() -> None:
             client = await KafkaClient.connect(server.port)
             client.writer.write(struct.pack(">i", 1000) + b"begun")
             (connection,) = await connections(server, 1)
-            await until(lambda: connection.partial is not None)
-            clock.now_ms += QUICK.frame_deadline_ms - 1
-            client.writer.write(b"x")
-            await until(lambda: connection.idle_since_ms == clock.now_ms)
-            clock.now_ms += 20  # what 1000 bytes may take at the least rate is 15 ms more
-            client.writer.write(b"x")
+            await until(lambda: connection.partial is not None and not connection.active)
+            clock.now_ms += QUICK.frame_deadline_ms
             assert await client.closed()
             await client.close()
 
     asyncio.run(run())
 
 
-def test_a_long_frame_has_as_long_as_the_least_rate_allows() -> None:
+async def trickle(client: KafkaClient, server: Server, clock: StubClock, data: bytes) -> None:
+    """Sends one byte in each 10 ms of the stub's clock, until the connection is closed."""
+    connection = next(iter(server._connections))
+    for at in range(len(data)):
+        clock.now_ms += 10
+        client.writer.write(data[at : at + 1])
+        await until(lambda: connection.idle_since_ms == clock.now_ms or connection.is_closing)
+        if connection.is_closing:
+            return
+
+
+SLOW = dataclasses.replace(QUICK, max_idle_ms=1_000_000, min_rate=10**7)
+LONG_REQUEST = produce_request("none", some_batch(b"x" * 900_000))
+
+
+def test_a_frame_takes_as_long_as_its_bytes_keep_coming() -> None:
     async def run() -> None:
         node, clock = node_and_clock()
-        async with serving(node, dataclasses.replace(QUICK, max_idle_ms=1_000_000)) as server:
+        async with serving(node, SLOW) as server:
             client = await KafkaClient.connect(server.port)
-            data = client.encoded(produce_request("none", some_batch(b"x" * 900_000)), 9)
+            data = client.encoded(LONG_REQUEST, 9)
             client.writer.write(data[:1000])
-            (connection,) = await connections(server, 1)
-            await until(lambda: connection.partial is not None)
-            for part in range(1, 10):  # 90 s in all would be far beyond `frame_deadline_ms`
-                clock.now_ms += 1_000
-                client.writer.write(data[part * 1000 : part * 1000 + 1000])
-                await until(lambda: connection.idle_since_ms == clock.now_ms)
-            client.writer.write(data[10_000:])
+            await until(lambda: server.budget.used > 0)
+            await trickle(client, server, clock, data[1000:1030])
+            client.writer.write(data[1030:])
             assert (await client.receive()).responses[0].name == "none"
             await client.close()
+
+    asyncio.run(run())
+
+
+def test_a_slow_frame_gives_way_to_a_client_that_waits_for_its_memory() -> None:
+    async def run() -> None:
+        node, clock = node_and_clock()
+        async with serving(node, SLOW) as server:
+            slow = await KafkaClient.connect(server.port)
+            data = slow.encoded(LONG_REQUEST, 9)
+            slow.writer.write(data[:1000])
+            await until(lambda: server.budget.used > 0)
+            server.budget.limit = server.budget.used + 100_000
+            other = await KafkaClient.connect(server.port)
+            other.send(LONG_REQUEST, 9)
+            await until(lambda: server.budget.has_waiters)
+            await trickle(slow, server, clock, data[1000:1030])
+            assert await slow.closed()
+            server.limit(ConnectionLimits(close_grace_ms=100))
+            assert (await other.receive()).responses[0].name == "none"
+            for client in (slow, other):
+                await client.close()
+
+    asyncio.run(run())
+
+
+def test_a_client_that_reads_a_long_response_slowly_is_not_idle() -> None:
+    async def run() -> None:
+        node, clock = node_and_clock()
+        node.topic("t")
+        async with serving(node, QUICK) as server, NarrowLink(1e9).leading_to(server.port) as link:
+            writer = await KafkaClient.connect(server.port)
+            for _ in range(9):
+                await writer.ask(produce_request("t", some_batch(b"x" * 900_000)), 9)
+            await writer.close()
+            await until(lambda: not server.connections)
+            link.bytes_per_s = 200_000
+            reader = await KafkaClient.connect(link.port)
+            request = fetch_request("t")
+            request.max_bytes = request.topics[0].partitions[0].partition_max_bytes = 1 << 30
+            reader.send(request, 12)
+            await until(lambda: link.carried > 10_000)
+            (connection,) = server._connections
+            for _ in range(5):
+                clock.now_ms += QUICK.max_idle_ms - 1
+                await until(lambda: connection.idle_since_ms == clock.now_ms)
+            link.bytes_per_s = 1e9
+            assert len((await reader.receive()).responses[0].partitions[0].records) > 8_000_000
+            await reader.close()
 
     asyncio.run(run())
 

@@ -53,6 +53,13 @@ class Finish(msgspec.Struct, frozen=True, tag="finish"):
     attempt: str
 
 
+class KeepAlive(msgspec.Struct, frozen=True, tag="keep-alive"):
+    """Say that the sender still waits for a Compare or an Upload, and ask whether the receiver is
+    still working on it. Version 0.5 refuses this request."""
+
+    attempt: str
+
+
 class Describe(msgspec.Struct, frozen=True, tag="describe"):
     """Ask for the running and the failed backups of the receiver."""
 
@@ -96,9 +103,9 @@ class Reply(msgspec.Struct, frozen=True):
 
 
 AttemptRequest = RunStep | Compare | Upload | Finish
-Request = AttemptRequest | Describe | FindLease | Completed | DescribeTopic
+Request = AttemptRequest | KeepAlive | Describe | FindLease | Completed | DescribeTopic
 
 
 def upload_timeout_ms(settings: Settings) -> int:
-    """How long a broker may take to read one object from its disk and write it to the store."""
+    """How long the upload of one object, or the broker that has asked for it, may be silent."""
     return _READ_TIMEOUT_MS + TIMEOUTS_PER_OPERATION * settings.object_store_timeout_ms

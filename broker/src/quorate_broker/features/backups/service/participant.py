@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+from collections.abc import AsyncIterator
 from typing import NamedTuple
 
 from quorate_broker.features.backups.rules import extents
@@ -22,6 +23,7 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.commit_hold import CommitHold
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
 from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.shared import silence
 
 POLL_S = 0.01
 PURGE_POLL_S = 0.05
@@ -54,6 +56,7 @@ class Participant:
         self._transactions = transactions
         self._uploader = uploader
         self._attempt = ""
+        self._transfers = 0
         self._saving = asyncio.Lock()
         self._pins: dict[PartitionId, _Pin] = {}
         self._expiry: asyncio.TimerHandle | None = None
@@ -74,14 +77,34 @@ class Participant:
                     reply = await self._run_step(request.action, request.partitions)
             case messages.Compare():
                 source = self._pins[request.partition].source
-                matches = await self._uploader.matches(source, request.extent, request.is_whole)
+                async with self._transferring():
+                    matches = await self._uploader.matches(source, request.extent, request.is_whole)
                 awaited = tuple(one for one, pin in self._pins.items() if pin.source.is_awaited)
                 reply = Reply(matches=matches, awaited=awaited)
             case messages.Upload():
-                reply = await self._upload(request)
+                async with self._transferring():
+                    reply = await self._upload(request)
         # The result is valid only if retention and compaction were suspended the whole time.
         self._check_attempt(request.attempt)
         return reply
+
+    @contextlib.asynccontextmanager
+    async def _transferring(self) -> AsyncIterator[None]:
+        self._transfers += 1
+        timeout_s = messages.upload_timeout_ms(self._parts.settings) / 1000
+        try:
+            async with silence.Timeout(timeout_s):
+                yield
+        except TimeoutError:
+            raise BackupError(f"an upload has made no progress for {timeout_s:.0f} s") from None
+        finally:
+            self._transfers -= 1
+
+    def keep_alive(self, attempt: str) -> bool:
+        """Return whether a transfer is in progress. Raises BackupError."""
+        self._check_attempt(attempt)
+        self._postpone_expiry()
+        return self._transfers > 0
 
     def finish(self) -> None:
         """End the current attempt, if there is one."""

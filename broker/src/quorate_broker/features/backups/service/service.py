@@ -29,6 +29,7 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.shared import silence
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.object_store.store import StoreError
@@ -36,6 +37,7 @@ from quorate_broker.shared.object_store.store import StoreError
 log = logging.getLogger("quorate_broker.node.backups.service")
 
 MAX_FAILURES = 100
+_NO_TIMEOUT_MS = 2**31 - 1
 _requests = msgspec.msgpack.Decoder(messages.Request)
 
 
@@ -202,6 +204,8 @@ class BackupService:
             self._last.record(request.cut_ms)
             return b""
         try:
+            if isinstance(request, messages.KeepAlive):
+                return msgspec.msgpack.encode(self._participant.keep_alive(request.attempt))
             if isinstance(request, messages.FindLease):
                 return msgspec.msgpack.encode(await leases.exists(self._store, request.key))
             if isinstance(request, messages.DescribeTopic):
@@ -211,12 +215,34 @@ class BackupService:
             raise KafkaError(ErrorCode.OPERATION_NOT_ATTEMPTED, str(error)) from error
 
     async def _send(self, node_id: int, request: messages.Request) -> bytes:
+        if isinstance(request, messages.Compare | messages.Upload):
+            return await self._await_transfer(node_id, request)
+        is_step = isinstance(request, messages.RunStep)
+        timeout_ms = messages.STEP_TIMEOUT_MS if is_step else REQUEST_TIMEOUT_MS
+        return await self._send_once(node_id, request, timeout_ms)
+
+    async def _await_transfer(
+        self, node_id: int, request: messages.Compare | messages.Upload
+    ) -> bytes:
+        """Wait for as long as the broker says that it is working on the request."""
+
+        async def is_working() -> bool:
+            try:
+                answer = await self._send(node_id, messages.KeepAlive(request.attempt))
+            except BackupError:
+                return False
+            return msgspec.msgpack.decode(answer, type=bool)
+
+        timeout_s = messages.upload_timeout_ms(self._parts.settings) / 1000
+        try:
+            async with silence.Timeout(timeout_s):
+                sending = self._send_once(node_id, request, _NO_TIMEOUT_MS)
+                return await silence.polled(sending, is_working, timeout_s / silence.LOOKS)
+        except TimeoutError as error:
+            raise BackupError(f"broker {node_id} does not respond") from error
+
+    async def _send_once(self, node_id: int, request: messages.Request, timeout_ms: int) -> bytes:
         body = msgspec.msgpack.encode(request)
-        timeout_ms = REQUEST_TIMEOUT_MS
-        if isinstance(request, messages.RunStep):
-            timeout_ms = messages.STEP_TIMEOUT_MS
-        elif isinstance(request, messages.Compare | messages.Upload):
-            timeout_ms = messages.upload_timeout_ms(self._parts.settings)
         try:
             if node_id != self._parts.settings.node_id:
                 return await self._parts.peers.request(node_id, METHOD, body, timeout_ms=timeout_ms)

@@ -17,6 +17,7 @@ from quorate_broker.features.proxy.consumers import calls
 from quorate_broker.features.proxy.consumers.calls import Call, Reply
 from quorate_broker.features.proxy.consumers.instances import Key
 from quorate_broker.features.proxy.payload import Refusal
+from quorate_broker.shared import silence
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.clock import Clock
 
@@ -25,7 +26,7 @@ MAX_SEARCHES = 16
 MEMBERS_MAX_AGE_MS = 10_000
 FIND_S = 8.0
 WORK_S = 30.0
-"""The time limit of an operation, including its retries. A poll's own timeout is added to it."""
+"""How long an operation and its retries may be silent. A poll's own timeout is added to it."""
 ABSENT = Reply(calls.NO_INSTANCE)
 
 
@@ -114,7 +115,7 @@ class Forwarder:
             return ABSENT
         seconds = timeout_s(call)
         try:
-            async with asyncio.timeout(seconds):
+            async with silence.Timeout(seconds):
                 return await self._cluster.send(node_id, self._others[node_id], call, scope)
         except TimeoutError:
             return Unreachable(node_id, f"no answer within {seconds:.0f} s")

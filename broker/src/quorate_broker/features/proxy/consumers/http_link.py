@@ -19,6 +19,7 @@ from starlette.types import Scope
 from quorate_broker.features.proxy.consumers.calls import MEDIA_TYPE, Call, Reply
 from quorate_broker.features.proxy.consumers.forwarding import ABSENT, Unreachable
 from quorate_broker.features.proxy.reading.pages import MAX_HELD_BYTES, Budget
+from quorate_broker.interfaces.web.outgoing import FollowedConnector
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.config.tls_files import TlsFiles
 from quorate_broker.shared.tcp.certificates import client_context
@@ -40,7 +41,8 @@ class HttpLink:
         self._tls: FileReloader[ssl.SSLContext] | None = None
         self._tls_checked_ms = 0
         self.session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=0, use_dns_cache=False),
+            connector=FollowedConnector(limit=0, use_dns_cache=False),
+            timeout=aiohttp.ClientTimeout(),
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
         )

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from quorate_broker.core.wire import batch
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.features.proxy.produce.producers import IdleProducers, Producer
+from quorate_broker.shared import silence
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Pacer
@@ -125,48 +126,52 @@ class TopicWriter:
         """Append a batch once, and return its base offset. Raises KafkaError."""
         if len(built) > self.max_batch_bytes:
             raise self._too_large(len(built))
-        deadline = asyncio.get_running_loop().time() + self.timeout_ms / 1000
+        reasons = [""]
+        try:
+            async with silence.Timeout(self.timeout_ms / 1000):
+                return await self._write_as_any(partition, built, reasons)
+        except TimeoutError:
+            message = f"no leader acknowledged the records{reasons[-1]}"
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message) from None
+
+    async def _write_as_any(self, partition: int, built: bytearray, reasons: list[str]) -> int:
         if producer := self.producers.take(self.topic, partition):
             try:
-                return await self._write_as(producer, partition, built, deadline)
+                return await self._write_as(producer, partition, built, reasons)
             except KafkaError as error:
                 # OUT_OF_ORDER_SEQUENCE_NUMBER means that the log lacks this batch and earlier
                 # batches, for example because the topic was restored. Only a new producer id can
                 # continue.
                 if error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
                     raise
-        producer = Producer(await self._retry(self.new_producer_id, deadline))
-        return await self._write_as(producer, partition, built, deadline)
+        producer = Producer(await self._retry(self.new_producer_id, reasons))
+        return await self._write_as(producer, partition, built, reasons)
 
     async def _write_as(
-        self, producer: Producer, partition: int, built: bytearray, deadline: float
+        self, producer: Producer, partition: int, built: bytearray, reasons: list[str]
     ) -> int:
         numbered = batch.with_producer(built, producer.id, producer.next_sequence)
-        base = await self._retry(lambda: self.append(partition, numbered), deadline)
+        base = await self._retry(lambda: self.append(partition, numbered), reasons)
         self.producers.put(self.topic, partition, producer.after(batch.count_of(built)))
         return base
 
-    async def _retry(self, attempt: Callable[[], Awaitable[int]], deadline: float) -> int:
-        brief_until_ms, reason = None, ""
-        try:
-            async with asyncio.timeout_at(deadline):
-                while True:
-                    began_ms = self.clock.monotonic_ms()
-                    try:
-                        return await attempt()
-                    except KafkaError as error:
-                        if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                            raise self._unknown_to_leader() from None
-                        if error.code not in RETRIED:
-                            brief_until_ms = brief_until_ms or began_ms + BRIEF_RETRY_MS
-                            is_late = self.clock.monotonic_ms() > brief_until_ms
-                            if is_late or error.code not in RETRIED_BRIEFLY or error.is_read_only:
-                                raise
-                        reason = f": {error.message}" if error.message else ""
-                    await asyncio.sleep(RETRY_SECONDS)
-        except TimeoutError:
-            message = f"no leader acknowledged the records{reason}"
-            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message) from None
+    async def _retry(self, attempt: Callable[[], Awaitable[int]], reasons: list[str]) -> int:
+        """Repeat until the caller's timeout. `reasons` gets the latest error, for its message."""
+        brief_until_ms = None
+        while True:
+            began_ms = self.clock.monotonic_ms()
+            try:
+                return await attempt()
+            except KafkaError as error:
+                if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                    raise self._unknown_to_leader() from None
+                if error.code not in RETRIED:
+                    brief_until_ms = brief_until_ms or began_ms + BRIEF_RETRY_MS
+                    is_late = self.clock.monotonic_ms() > brief_until_ms
+                    if is_late or error.code not in RETRIED_BRIEFLY or error.is_read_only:
+                        raise
+                reasons[:] = [f": {error.message}" if error.message else ""]
+            await asyncio.sleep(RETRY_SECONDS)
 
     def _unknown_to_leader(self) -> KafkaError:
         """Return a retriable error for a topic that the leader does not know. The leader's metadata

@@ -44,7 +44,7 @@ from quorate_broker.interfaces.net.clients.slot import Slot
 from quorate_broker.interfaces.net.clients.throttling import ConnectionThrottle
 from quorate_broker.shared import pacing
 from quorate_broker.shared.pacing import Steps
-from quorate_broker.shared.tcp import writing
+from quorate_broker.shared.tcp import traffic, writing
 from quorate_broker.shared.weak_callbacks import weakly
 
 if TYPE_CHECKING:
@@ -105,6 +105,7 @@ class Connection(asyncio.BufferedProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
+        self.count_backlog = functools.partial(traffic.count_backlog, transport)
         peer = transport.get_extra_info("peername")
         self.peer_host, self._peer_port = peer[:2] if isinstance(peer, tuple) else ("", 0)
         if (accepted := transport.get_extra_info("socket")) is not None:

@@ -39,10 +39,10 @@ class ConnectionLimits:
     """The idle timeout, connections.max.idle.ms. It also applies if a client stops reading
     responses."""
     frame_deadline_ms: int = 30_000
-    """The time that a client has to finish sending a frame, counted from the first byte. Large
-    frames get extra time, according to `min_rate`."""
+    """How long a client may be silent in the middle of a frame."""
     min_rate: int = 64 * 1024
-    """The minimum rate, in bytes per second, at which a client must send a long frame."""
+    """The minimum rate, in bytes per second, at which a client must send a long frame while other
+    clients wait for its memory. The frame has `frame_deadline_ms` in addition."""
     buffer_budget_bytes: int = 256 * 1024 * 1024
     """The total size of all receive buffers. The first `receive_buffer.BASE_BYTES` of each buffer
     are not counted."""

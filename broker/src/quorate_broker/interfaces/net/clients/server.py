@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any
 
+from quorate_broker.interfaces.net.clients import receive_buffer
 from quorate_broker.interfaces.net.clients.budget import MemoryBudget
 from quorate_broker.interfaces.net.clients.connection import Connection
 from quorate_broker.interfaces.net.clients.connection_loan import ClientLending
@@ -55,7 +56,8 @@ class Server:
         self.closing = False
         self._refusal = ""
         # A dict instead of a set, so that the iteration order is reproducible.
-        self._connections: dict[Connection, None] = {}
+        self._connections: dict[Connection, int] = {}
+        """For each connection, the bytes that its client had not read at the last check."""
         self._by_host: Counter[str] = Counter()
         self._unauthenticated = Unauthenticated()
         self._orphaned: set[asyncio.Task[None]] = set()
@@ -157,7 +159,7 @@ class Server:
     def admit(self, connection: Connection) -> bool:
         """Register a connection. Returns False if the connection exceeds a limit."""
         host = connection.peer_host
-        self._connections[connection] = None
+        self._connections[connection] = 0
         self._by_host[host] += 1
         self._empty.clear()
         if self._refusal:
@@ -251,31 +253,45 @@ class Server:
             connection.abort()
 
     def _check(self, connection: Connection, now_ms: int) -> None:
-        if connection.active or connection.waiting:
+        if self._has_read_more(connection) or connection.active or connection.waiting:
             connection.active = False
             connection.idle_since_ms = now_ms
         elif now_ms - connection.idle_since_ms >= self._idle_timeout_ms(connection):
             idle = f"idle for {(now_ms - connection.idle_since_ms) / 1000:.0f} s"
+            idle += " in the middle of a request" * bool(connection.partial_frame_bytes)
             self.client_errors.info(connection.peer_host, "connection closed", idle)
             connection.abort()
             return
         else:
             connection.release_buffer()
+        self._check_rate(connection, now_ms)
+
+    def _has_read_more(self, connection: Connection) -> bool:
+        """Whether the client is still reading a long response."""
+        before, backlog = self._connections[connection], connection.count_backlog()
+        self._connections[connection] = backlog
+        return backlog != before
+
+    def _check_rate(self, connection: Connection, now_ms: int) -> None:
+        """Close a connection whose slow request holds memory that other connections wait for."""
         begun = connection.partial_frame_bytes
         if not begun:
             connection.partial = None
         elif connection.partial is None or connection.partial[0] != connection.frames_read:
             connection.partial = (connection.frames_read, now_ms)
-        else:
+        elif self.budget.has_waiters and begun > receive_buffer.BASE_BYTES:
             allowed_ms = self.limits.frame_deadline_ms + begun * 1000 // self.limits.min_rate
             if now_ms - connection.partial[1] >= allowed_ms:
-                reason = f"a request of {begun} bytes did not arrive in {allowed_ms / 1000:.0f} s"
+                reason = (
+                    f"a request of {begun} bytes did not arrive in {allowed_ms / 1000:.0f} s, "
+                    "and other clients wait for its memory"
+                )
                 self.client_errors.info(connection.peer_host, "connection closed", reason)
                 connection.abort()
 
     def _idle_timeout_ms(self, connection: Connection) -> int:
         """How long a connection may be without traffic."""
-        if connection.is_closing:
+        if connection.is_closing or connection.partial_frame_bytes:
             return min(self.limits.max_idle_ms, self.limits.frame_deadline_ms)
         return self.limits.max_idle_ms
 

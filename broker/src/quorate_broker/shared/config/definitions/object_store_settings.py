@@ -69,8 +69,8 @@ class ObjectStoreSettings:
         "object.store.timeout.ms",
         Kind.INTEGER,
         DEFAULT_TIMEOUT_MS,
-        "Timeout of one request to an object store. With its retries, an operation takes at most"
-        " three times as long",
+        "How long a request to an object store may move no bytes. A failed operation is retried"
+        " for three times as long",
         unit="ms",
         minimum=100,
         maximum=600_000,

@@ -1,0 +1,126 @@
+"""A timeout that ends a transfer when its bytes stop moving, and never because it takes long.
+
+No fixed duration suits every link: a transfer that is given up and repeated only fills a narrow
+link further. `Timeout` is used like `asyncio.timeout`, but its time begins again whenever bytes
+have moved. The code that moves the bytes need not know the timeouts around it, because a context
+variable leads to all of them:
+
+    async with silence.Timeout(5):            # the caller says how long silence may last
+        ...
+        stop = silence.follow(count)          # the connection says where to see its progress
+        await response
+
+A transfer costs nothing for each byte, because the timeout only reads the count a few times.
+Read next: `tcp.traffic`, which has such counts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import Awaitable, Callable
+from types import TracebackType
+from typing import TypeVar
+
+T = TypeVar("T")
+
+LOOKS = 4
+"""A timeout expires after this many looks in a row have found no progress."""
+
+Count = Callable[[], float]
+"""Returns a number that grows while a transfer makes progress."""
+
+_enclosing: contextvars.ContextVar[tuple[Timeout, ...]] = contextvars.ContextVar(
+    "silence", default=()
+)
+
+
+class Timeout:
+    """Raises TimeoutError from its block after `seconds` without progress.
+
+    Only growth between two looks is progress. A short request therefore never prolongs a timeout,
+    and neither does a series of quick attempts that all fail.
+    """
+
+    def __init__(self, seconds: float) -> None:
+        self._look_s = seconds / LOOKS
+        self._quiet_looks = 0
+        self._highest: dict[Count, float | None] = {}
+        self._expiry = asyncio.timeout(None)
+        self._is_running = False
+
+    async def __aenter__(self) -> None:
+        await self._expiry.__aenter__()
+        self._loop, self._is_running = asyncio.get_running_loop(), True
+        self._token = _enclosing.set((*_running(), self))
+        self._timer = self._loop.call_later(self._look_s, self._look)
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        self._is_running = False
+        self._timer.cancel()
+        self._highest.clear()
+        if kind is not GeneratorExit:  # the garbage collector closes a task in another context
+            _enclosing.reset(self._token)
+        await self._expiry.__aexit__(kind, error, traceback)
+
+    def _look(self) -> None:
+        self._quiet_looks += 1
+        for count, highest in self._highest.items():
+            now = count()
+            if highest is None or now > highest:
+                self._highest[count] = now
+            if highest is not None and now > highest:
+                self._quiet_looks = 0
+        if self._quiet_looks < LOOKS:
+            self._timer = self._loop.call_later(self._look_s, self._look)
+        else:
+            self._expiry.reschedule(0)
+
+
+def _running() -> list[Timeout]:
+    """A task can outlive the timeouts in which it was created."""
+    return [one for one in _enclosing.get() if one._is_running]
+
+
+def note_progress() -> None:
+    """Restart all enclosing timeouts."""
+    for one in _running():
+        one._quiet_looks = -1  # the next look comes after less than a whole interval
+
+
+def follow(count: Count) -> Callable[[], None]:
+    """Let all enclosing timeouts watch `count`, until the returned function is called."""
+    timeouts = _running()
+    for one in timeouts:
+        one._highest[count] = None
+
+    def stop() -> None:
+        for one in timeouts:
+            one._highest.pop(count, None)
+
+    return stop
+
+
+async def polled(work: Awaitable[T], has_moved: Callable[[], Awaitable[bool]], every_s: float) -> T:
+    """Await work whose progress has to be asked for, in another thread or on another broker."""
+
+    async def poll() -> None:
+        while True:
+            await asyncio.sleep(every_s)
+            if await has_moved():
+                note_progress()
+
+    async with asyncio.TaskGroup() as tasks:
+        polling = tasks.create_task(poll(), name="progress")
+        try:
+            return await work
+        except Exception as error:  # noqa: BLE001 - raised outside the group, which would wrap it
+            failure = error
+        finally:
+            polling.cancel()
+    raise failure
