@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 
 from quorate_broker.core.partition.arrivals import MANY_ENTRIES
 from quorate_broker.core.security.sasl import AuthenticationFailed
 from quorate_broker.core.wire.messages import fetch, list_offsets
 from quorate_broker.core.wire.messages import offset_for_leader_epoch as epochs
-from quorate_broker.features.mirroring.copying import batches, source_retention
+from quorate_broker.features.mirroring.copying import batches, response_size, source_retention
 from quorate_broker.features.mirroring.copying.target import Target
 from quorate_broker.features.mirroring.copying.throttle import Throttle
 from quorate_broker.interfaces.client.fetch_session import FetchSession, Key, Position
@@ -25,8 +25,8 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 PARTITION_BYTES = 2 << 20
 MAX_WAIT_MS = 500
-TRANSFER_MS = 25_000
-"""The additional time that a large response may take on a slow network."""
+SOURCE_READ_MS = 25_000
+"""The additional time that the source may be silent, for example to read from a busy disk."""
 LINGER_S = 0.04
 """The pause after a response that left nothing to fetch. It lets partitions share their syncs."""
 LINGER_PER_PARTITION_S = 0.000_1
@@ -62,6 +62,7 @@ class Fetcher:
         self._node_id, self._gateway, self._throttle = node_id, gateway, throttle
         self._clock, self._notify = gateway.clock, notify
         self._session = FetchSession(PARTITION_BYTES)
+        self._link_bytes = response_size.FIRST_BYTES
         self._recent_bytes = 0
         self._recent: dict[Target, int] = {}
         self._earlier: dict[Target, int] = {}
@@ -130,9 +131,9 @@ class Fetcher:
             k: Position(one.copy.fetch_offset, one.leader_epoch) for k, one in targets.items()
         }
         is_known = all(one.is_following for one in targets.values())
-        limit = self._throttle.response_bytes
+        limit = min(self._throttle.response_bytes, self._link_bytes)
         request = self._session.request(wanted, limit, MAX_WAIT_MS if is_known else 0)
-        response = await self._gateway.ask(self._node_id, request, None, MAX_WAIT_MS + TRANSFER_MS)
+        response, took_ms = await self._ask(request, targets.values())
         wall_ms, size = self._clock.wall_ms(), 0
         if (answers := self._session.take(response)) is None:
             await asyncio.sleep(LINGER_S)
@@ -143,11 +144,27 @@ class Fetcher:
                 size += taken
                 served[targets[key]] = targets[key].copy.end
         self._throttle.consume(size)
+        self._link_bytes = response_size.adapt(self._link_bytes, size, took_ms)
         had_room = 2 * size < limit and not response.throttle_time_ms
         for key, one in targets.items():
             if one.is_following and self._is_at(one, wanted[key].leader_epoch):
                 one.finish_fetch(wall_ms, is_empty=had_room and one not in served)
         await self._pace(served, size)
+
+    async def _ask(
+        self, request: fetch.FetchRequest, targets: Collection[Target]
+    ) -> tuple[fetch.FetchResponse, int]:
+        """Return the response, and how many milliseconds it took."""
+        asked_ms = self._clock.monotonic_ms()
+        for one in targets:
+            one.asked_ms = asked_ms
+        response = await self._gateway.ask(
+            self._node_id, request, None, MAX_WAIT_MS + SOURCE_READ_MS
+        )
+        for one in targets:
+            if one.asked_ms == asked_ms:
+                one.asked_ms = None
+        return response, self._clock.monotonic_ms() - asked_ms
 
     async def _take(self, target: Target, asked: Position, answer: fetch.PartitionData) -> int:
         """Append one partition's batches, and return the size of its records."""

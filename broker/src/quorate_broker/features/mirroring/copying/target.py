@@ -26,6 +26,8 @@ from quorate_broker.shared.errors import KafkaError
 UNASSIGNED = -1
 SILENCE_MS = 2_000
 """A copy no longer counts as complete if the source has not answered for this long."""
+OVERDUE_MS = 10_000
+"""The status reports a fetch that takes longer than this."""
 STALE_METADATA_MS = 15_000
 """How long the source may name a leader epoch below one that was copied. A broker with outdated
 metadata does that briefly, and a cluster that runs on old disks does it for good."""
@@ -47,6 +49,8 @@ class Target:
         self.is_dropped = False
         self.overdue_end = 0
         """An offset whose commit takes too long. Fetching pauses until it is committed."""
+        self.asked_ms: int | None = None
+        """When the fetch that is in flight was sent."""
         self._is_answered = False
         self._stale_since_ms: int | None = None
 
@@ -80,6 +84,7 @@ class Target:
             self.is_out_of_range = self.is_out_of_range and epoch == self.leader_epoch
             self.leader_id, self.leader_epoch = leader_id, epoch
             self.is_verified, self._is_answered, self._stale_since_ms = False, False, None
+            self.asked_ms = None
 
     def _doubt(self, finding: str) -> None:
         self.interrupt(f"the source {finding}")
@@ -91,6 +96,7 @@ class Target:
 
     def interrupt(self, problem: str) -> None:
         self.leader_id, self.is_verified, self.problem = UNASSIGNED, False, problem
+        self.asked_ms = None
 
     def verify(
         self, start: int, epoch_end: tuple[int, int], last: batch.BatchHeader | None
@@ -167,12 +173,20 @@ class Target:
                 self.partition.remove_waiter(moved.set)
             moved.clear()
 
+    def _describe_wait(self) -> str:
+        if self.asked_ms is None or self._clock.monotonic_ms() - self.asked_ms < OVERDUE_MS:
+            return ""
+        return (
+            f"nothing is being stored, because a fetch from the source's broker {self.leader_id} "
+            f"has taken more than {OVERDUE_MS // 1000} s: check that broker and the network to it"
+        )
+
     def progress(self) -> Progress:
         copy, state = self.copy, self.partition.state
         lag = max(0, copy.source_end - max(state.high_watermark, copy.source_start))
         problem = "the leader's disk is full" if state.is_paused else self.problem
         problem = "the followers do not keep up" if self._is_overdue else problem
-        if not problem and (stall := copy.describe_stall()):
+        if not problem and (stall := self._describe_wait() or copy.describe_stall()):
             problem = f"partition {self.key.number}: {stall}"
         lag_ms = max(0, self._clock.wall_ms() - copy.caught_up_ms)
         is_complete = self.is_following and not lag and lag_ms < SILENCE_MS
