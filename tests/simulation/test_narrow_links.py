@@ -9,6 +9,7 @@ from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import alter_partition_reassignments as moves
 from quorate_broker.core.wire.messages import produce
 from quorate_broker.interfaces.net.peers import pace
+from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.clients.kafka_client import KafkaClient
 from quorate_testkit.broker.simulation import mutations
 from quorate_testkit.broker.simulation.whole import options
@@ -161,5 +162,23 @@ def test_a_producer_that_does_not_wait_for_followers_is_slowed_down_to_the_link(
 
         brokers._until(has_ended, 10 * SECOND, "the producer is too slow")
         assert flood.result() > 7
+
+    Brokers(0, story).run()
+
+
+def test_a_request_between_brokers_does_not_time_out_while_it_is_transferred():
+    def story(brokers):
+        brokers.create("t", 1, 1)
+        brokers.limit(RATE)
+        first = brokers.machines[0]
+
+        async def ask():
+            with pytest.raises(KafkaError):  # the answer to an unknown method
+                await first.parts.peers.request(2, "unknown", b"", [bytes(5 * RATE)], 1_000)
+
+        task = first.loop.start(ask())
+        brokers._until(task.done, 7 * SECOND, "no answer")
+        task.result()
+        assert brokers.count_carried() > 5 * RATE
 
     Brokers(0, story).run()

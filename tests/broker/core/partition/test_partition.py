@@ -457,6 +457,8 @@ def test_entries_for_a_lagging_follower_are_read_by_a_thread(disk_fails: bool) -
         await harness.flush()
         log = partition.replica.log
         log._cache.evict(0, log.last_index)
+        partition.peer_lost(THIRD.node_id)  # otherwise the first probe may still arrive
+        await harness.turn()
         harness.sent.clear()
         partition.receive(THIRD, AppendReply(partition.state.term, -1, -1))
         await harness.turn()

@@ -118,9 +118,9 @@ def carry_for_a_while(bytes_per_s: int, estimate: int) -> Pace:
 
 def test_the_sizes_follow_the_speed_of_the_link():
     slow, fast = carry_for_a_while(10**6, 10**6), carry_for_a_while(10**9, 10**9)
-    assert slow.piece_bytes == pace.MIN_PIECE_BYTES
+    assert (slow.piece_bytes, slow.kernel_bytes) == (pace.MIN_PIECE_BYTES, 32 << 10)
     assert 900_000 < slow.budget_bytes < 1_100_000
-    assert fast == Pace(8 << 20, pace.MAX_BUDGET_BYTES, 64 << 20, may_cut=True)
+    assert fast == Pace(8 << 20, pace.MAX_BUDGET_BYTES, 64 << 20, True, 8 << 20)
 
 
 def test_an_idle_link_may_have_become_slow_without_the_kernel_knowing():

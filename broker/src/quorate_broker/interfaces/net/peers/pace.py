@@ -11,8 +11,8 @@ from typing import NamedTuple
 from quorate_broker.shared.portability import TcpProgress
 
 MIN_PIECE_BYTES, IDLE_PIECE_BYTES, MAX_PIECE_BYTES = 16 << 10, 256 << 10, 8 << 20
-PIECE_MS = 10
-"""A piece is what the link can carry in this time."""
+AHEAD_MS, PIECES_AHEAD = 40, 4
+"""The kernel holds what the link carries in `AHEAD_MS`, so that a late thread leaves no gap."""
 MIN_BUDGET_BYTES, MAX_BUDGET_BYTES = 512 << 10, 16 << 20
 MIN_LIMIT_BYTES, BUDGETS_PER_LIMIT = 16 << 20, 4
 MEMORY_MS = 500
@@ -23,13 +23,15 @@ class Pace(NamedTuple):
     """The sizes for one connection. The defaults suit a link that has carried nothing lately."""
 
     piece_bytes: int = IDLE_PIECE_BYTES
-    """The size of one turn, and of the unsent data that the kernel may hold."""
+    """The size of one turn."""
     budget_bytes: int = MIN_BUDGET_BYTES
     """Above this backlog, the producers of the busy topics wait."""
     limit_bytes: int = MIN_LIMIT_BYTES
     """Above this backlog, the entries of the busy topics stay in their logs."""
     may_cut: bool = False
     """Whether the other broker's version can join the pieces of a frame."""
+    kernel_bytes: int = IDLE_PIECE_BYTES
+    """The unsent data that the kernel may hold."""
 
 
 class LinkMeter:
@@ -41,17 +43,20 @@ class LinkMeter:
 
     def choose_pace(self, progress: TcpProgress | None, may_cut: bool, now_ms: int) -> Pace:
         """Without `progress`, which only Linux reports, the link counts as fast."""
-        recent, piece = MAX_BUDGET_BYTES, MAX_PIECE_BYTES
+        recent, ahead = MAX_BUDGET_BYTES, PIECES_AHEAD * MAX_PIECE_BYTES
+        most = MAX_PIECE_BYTES
         if progress is not None:
             recent = self._record(progress.acked_bytes, now_ms)
             # The kernel's estimate is outdated after a pause, so an idle link gets short pieces.
-            piece = min(progress.bytes_per_s * PIECE_MS // 1000, IDLE_PIECE_BYTES + recent // 4)
+            most = min(IDLE_PIECE_BYTES + recent // 4, most)
+            ahead = progress.bytes_per_s * AHEAD_MS // 1000
         budget = min(MIN_BUDGET_BYTES + recent, MAX_BUDGET_BYTES)
         return Pace(
-            _round_down(min(max(piece, MIN_PIECE_BYTES), MAX_PIECE_BYTES)),
+            _round_down(min(max(ahead // PIECES_AHEAD, MIN_PIECE_BYTES), most)),
             budget // MIN_PIECE_BYTES * MIN_PIECE_BYTES,
             max(_round_down(BUDGETS_PER_LIMIT * budget), MIN_LIMIT_BYTES),
             may_cut,
+            _round_down(min(max(ahead, MIN_PIECE_BYTES), most)),
         )
 
     def _record(self, acked_bytes: int, now_ms: int) -> int:

@@ -231,6 +231,7 @@ class RpcProtocol(asyncio.BufferedProtocol):
         self._pending_size = 0
         self._small: list[RaftHead] = []
         self._queue, self._meter = SendQueue(encode_piece), LinkMeter()
+        self._pace: Pace | None = None
         self._for_link: list[tuple[str, bool, Sequence[Buffer]]] = []
         """The frames of this turn that go to the queue of the native data path."""
         self._is_flush_due = self._is_paused = False
@@ -289,7 +290,7 @@ class RpcProtocol(asyncio.BufferedProtocol):
             if self._link is None:
                 return None
             self._link.on_frame, self._reader = self._receive_frame, FrameReader()
-            sockets.path.set_pace(self._link.id, *self._queue.pace)
+            _set_lent_pace(self._link, self._queue.pace)
         return self._link.id
 
     def find_lent_frame_ms(self) -> int | None:
@@ -370,16 +371,16 @@ class RpcProtocol(asyncio.BufferedProtocol):
             return
         sock = self._transport.get_extra_info("socket")
         pace = self._meter.choose_pace(portability.read_tcp_progress(sock), may_cut, now_ms)
-        if pace != self._queue.pace:
+        if pace != self._pace:
             self._set_pace(sock, pace)
 
     def _set_pace(self, sock: socket.socket, pace: Pace) -> None:
-        portability.limit_unsent_bytes(sock, pace.piece_bytes)
-        self._queue.pace = pace
+        portability.limit_unsent_bytes(sock, pace.kernel_bytes)
+        self._pace = self._queue.pace = pace
         if self._link is None:
             self._send_turns()
         else:
-            self._link.path.set_pace(self._link.id, *pace)
+            _set_lent_pace(self._link, pace)
 
     def pause_writing(self) -> None:
         self._is_paused = True
@@ -448,6 +449,10 @@ class RpcProtocol(asyncio.BufferedProtocol):
     def abort(self) -> None:
         if self._transport is not None:
             self._transport.abort()
+
+
+def _set_lent_pace(link: LentSocket, pace: Pace) -> None:
+    link.path.set_pace(link.id, pace.piece_bytes, pace.budget_bytes, pace.limit_bytes, pace.may_cut)
 
 
 def _detect_dead_peer(sock: socket.socket | None) -> None:

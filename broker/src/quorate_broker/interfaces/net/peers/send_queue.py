@@ -1,6 +1,6 @@
 """Decides in which order the appends for one other broker leave. This module does no I/O.
 
-The kernel gets only one piece ahead (`pace`), so that a later frame can still overtake the others:
+The kernel holds only a few pieces (`pace`), so that a later frame can still overtake the others:
 
 - New entries go first. Entries for followers that catch up get one turn in `CATCH_UP_TURNS`.
 - Topics take turns of one piece. A topic that had nothing queued goes before the next turn.
