@@ -1,12 +1,19 @@
 """A lasting failure of links keeps no revoked right alive, and hides no working leader."""
 
+import dataclasses
 from collections.abc import Callable
 
 import pytest
 
-from quorate_testkit.broker.simulation.batch import Batch, run_twice
+from quorate_broker.core.wire import batch
+from quorate_testkit.broker.clients.kafka_client import KafkaClient, produce_request
+from quorate_testkit.broker.simulation.batch import Batch, attempt, run_twice
 from quorate_testkit.broker.simulation.layers import LINKS
 from quorate_testkit.broker.simulation.links import failures, mutations
+from quorate_testkit.broker.simulation.links.run import SECOND_US, LinksSimulation
+from quorate_testkit.broker.simulation.whole.clients import TOPIC
+from quorate_testkit.broker.simulation.whole.machine import KAFKA_PORT
+from quorate_testkit.broker.simulation.whole.options import Options
 
 SEEDS = 48
 MUTATIONS = {
@@ -24,6 +31,46 @@ def test_brokers_keep_the_laws_while_links_are_broken(seed: int) -> None:
     assert LINKS.run(seed, None).error == ""
 
 
+class SlowLinks(LinksSimulation):
+    """One record needs ten seconds to reach the followers, and no other record passes it."""
+
+    def __init__(self, native: float) -> None:
+        self._native = native
+        super().__init__(0)
+
+    def _adapt(self, options: Options) -> Options:
+        return dataclasses.replace(super()._adapt(options), native=self._native)
+
+    def _run(self) -> int:
+        self._form()
+        self.producers[0].is_stopped = True
+        before = self._list_terms()
+        self.cluster.fabric.limit([one.address for one in self.machines], 100_000)
+        began_us, written = self.scheduler.now_us, self._client(self._write(bytes(1_000_000)))
+        self._until(written.done, 60 * SECOND_US, "the record is not committed")
+        assert written.result() == 0
+        assert self.scheduler.now_us - began_us > 9 * SECOND_US
+        assert self._list_terms() == before
+        return 0
+
+    def _list_terms(self) -> dict[str, int]:
+        return {group: replicas[0].state.term for group, replicas in self._groups().items()}
+
+    async def _write(self, value: bytes) -> int:
+        request = produce_request(TOPIC, batch.build([batch.Record(None, value)], timestamp_ms=0))
+        request.timeout_ms = 60_000
+        leader = self.cluster.address_of(await self._reader.leader(TOPIC, 0))
+        client = await KafkaClient.connect(KAFKA_PORT, leader)
+        response = await client.ask(request, 7)
+        client.writer.transport.abort()
+        return int(response.responses[0].partition_responses[0].error_code)
+
+
+@pytest.mark.parametrize("native", [1.0, 0.0], ids=["native", "python"])
+def test_a_leader_on_a_slow_link_stays_however_long_a_commit_takes(native: float) -> None:
+    assert attempt(0, SlowLinks(native)).error == ""
+
+
 @pytest.mark.full
 def test_a_seed_replays_exactly() -> None:
     assert run_twice(LINKS, 8).error == ""
@@ -32,12 +79,12 @@ def test_a_seed_replays_exactly() -> None:
 @pytest.mark.full
 @pytest.mark.timeout(1_800)
 def test_many_seeds_keep_the_laws() -> None:
-    batch = Batch()
+    seeds = Batch()
     for seed in range(SEEDS):
-        batch.add(LINKS.run(seed, None))
-    found = [f"seed {each.seed}: {each.error}\n{each.options}" for each in batch.failures]
+        seeds.add(LINKS.run(seed, None))
+    found = [f"seed {each.seed}: {each.error}\n{each.options}" for each in seeds.failures]
     assert not found, "\n".join(found)
-    assert batch.unseen(LINKS) == []
+    assert seeds.unseen(LINKS) == []
 
 
 @pytest.mark.timeout(600)

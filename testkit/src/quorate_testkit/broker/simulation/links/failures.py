@@ -59,6 +59,7 @@ ALL = (
     CHAIN,
     Failure("one way from the leader", lambda ids: [(ids[0], ids[1])], 15, 12),
     Failure("one way to the leader", lambda ids: [(ids[1], ids[0])], 15, 12),
-    Failure("large packets of a link", lambda ids: [(ids[0], ids[1])], 15, 12, only_large=True),
+    # Among three brokers, every link carries records.
+    Failure("large packets of a link", lambda ids: [(ids[0], ids[1])], 15, 12, (3,), True),
     Failure("star", lambda ids: _all_but(ids, *((ids[1], one) for one in ids)), 5, 8, (4, 5)),
 )
