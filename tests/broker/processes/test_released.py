@@ -293,10 +293,10 @@ def test_released_brokers_are_upgraded_one_by_one_and_back_under_load(
 @pytest.mark.full
 @pytest.mark.parametrize("version", [*repository.RELEASES, LATER[0], "26e19603"])
 def test_a_refused_rollback_leaves_every_disk_trusted(
-    make_cluster: Callable[..., Cluster], source_of: Callable[[str], pathlib.Path], version: str
+    make_cluster: Callable[..., Cluster], tmp_path: pathlib.Path, version: str
 ) -> None:
     """Some releases rewrite node.json before they see the feature level."""
-    released, cluster = source_of(version), make_cluster()
+    released, cluster = repository.source_of(version, tmp_path / "released"), make_cluster()
     try:
         cluster.start()
         cluster.wait_ready()
