@@ -317,24 +317,28 @@ def find_violation(task: Task, words: str, grows: bool = False) -> bool:
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_a_first_broker_that_forms_a_second_cluster_is_caught(monkeypatch) -> None:
     monkeypatch.setattr(Mesh, "list_callers", lambda _: {})
     assert find_violation(machine_tasks.lose_seed_disk, "formed a second cluster", grows=True)
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_a_clone_that_displaces_its_original_is_caught(monkeypatch) -> None:
     monkeypatch.setattr(PeerRegistry, "find_rival", lambda *_: None)
     assert find_violation(machine_tasks.clone_machine, "Q2: a clone displaces broker")
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_a_refused_rollback_that_erases_the_starts_is_caught(monkeypatch) -> None:
     monkeypatch.setattr(start_history, "read", lambda *_: None)
     assert find_violation(machine_tasks.try_rollback, "the advice is to give up records")
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_advice_to_give_up_a_replica_after_one_failed_write_is_caught(monkeypatch) -> None:
     monkeypatch.setattr(ReplicaRecovery, "schedule", lambda *_: False)
     monkeypatch.setattr(reported, "_list", lambda _: iter(()))
@@ -343,12 +347,14 @@ def test_advice_to_give_up_a_replica_after_one_failed_write_is_caught(monkeypatc
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_an_advised_decommission_that_cannot_finish_is_caught(monkeypatch) -> None:
     monkeypatch.setattr(rules._Rules, "_find_obstacle", lambda *_: None)
     assert find_violation(lose_machine, "Q3: the advised decommission of broker 3 cannot finish")
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_findings_that_overlook_retired_are_caught(monkeypatch) -> None:
     monkeypatch.setattr(reported, "_list", lambda _: iter(()))
     assert find_violation(machine_tasks.boot_without_volume, "Q3: retired/ fills the disk")

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 
 from quorate_broker.core.log import datadir
 from quorate_broker.core.wire.messages import create_topics
+from quorate_broker.interfaces.net.peers.peer_connections import PeerConnection
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.simulation.administration.administrator import Administrator
 from quorate_testkit.broker.simulation.administration.broker_tasks import take_down
@@ -138,15 +139,14 @@ async def clone_machine(admin: Administrator) -> None:
     """A copy of a running machine boots with its service enabled, and is stopped a little later."""
     site, original = admin.site, await _pick_in_healthy(admin)
     clone = site.clone(original, is_snapshot=admin.dice.random() < 0.7)
-    is_kept = True
-    async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(admin.applications.work())
-        for _ in range(admin.dice.randint(40, 120)):
-            if not clone.is_up:
-                clone.start()
-            await asyncio.sleep(0.05)
-            is_kept &= _is_connected(original, site.members) and not clone.is_serving
-    must(is_kept, f"Q2: a clone displaces broker {original.node_id}")
+    members = site.members
+    before = _list_connections(original, members)
+    for turn in range(admin.dice.randint(200, 600)):
+        if not (clone.is_up or turn % 20):
+            clone.start()
+        await (admin.applications.work() if turn == 150 else asyncio.sleep(0.01))
+        is_kept = {*map(id, before)} <= {*map(id, _list_connections(original, members))}
+        must(is_kept and not clone.is_serving, f"Q2: a clone displaces broker {original.node_id}")
     kinds = {one.kind for one in await admin.follower.read() or ()}
     must("broker_down" not in kinds, "Q3: a broker with a clone is reported as down")
     admin.seen["clone reported"] += "broker_cloned" in kinds
@@ -154,14 +154,9 @@ async def clone_machine(admin: Administrator) -> None:
     site.machines.remove(clone)
 
 
-def _is_connected(server: Server, members: Sequence[Server]) -> bool:
-    if (mesh := server.mesh) is None:
-        return False
-    return all(
-        mesh.alive(one.node_id) and one.mesh.incarnation(server.node_id) == mesh.me.incarnation
-        for one in members
-        if one is not server and one.mesh
-    )
+def _list_connections(server: Server, members: Sequence[Server]) -> list[PeerConnection]:
+    lines, ids = server.mesh.lines() if server.mesh else [], {one.node_id for one in members}
+    return [one for one in lines if one.peer is not None and one.peer.node_id in ids]
 
 
 def _start_release_0_4(server: Server) -> None:
