@@ -14,10 +14,10 @@ from quorate_testkit.broker.simulation.lending import LendingProcess
 
 SEEDS = 170
 PINNED = {
-    lending_mutations.leader_lends_before_its_own_term_is_committed: (0, 48),
+    lending_mutations.leader_lends_before_its_own_term_is_committed: (1,),
     lending_mutations.no_recall_before_a_vote: (19,),
     lending_mutations.no_recall_before_a_campaign: (0, 2),
-    lending_mutations.no_recall_before_a_new_term: (0, 4),
+    lending_mutations.no_recall_before_a_new_term: (5,),
     lending_mutations.no_recall_before_a_truncation: (5, 24),
     lending_mutations.no_recall_before_a_change_of_members: (3,),
     lending_mutations.no_recall_before_a_transfer: (45, 28),
@@ -30,9 +30,9 @@ PINNED = {
     lending_mutations.appends_carry_no_commit_index: (1,),
     lending_mutations.loan_never_expires: (69,),
     lending_mutations.reads_do_not_ask_the_borrower: (1,),
-    lending_mutations.the_last_commit_index_is_not_sent: (4, 14),
+    lending_mutations.the_last_commit_index_is_not_sent: (0,),
     lending_mutations.follower_serves_what_it_has_synced: (1,),
-    lending_mutations.known_producers_are_taken_for_new_ones: (17, 14),
+    lending_mutations.known_producers_are_taken_for_new_ones: (14,),
 }
 
 

@@ -585,8 +585,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         self._high_water = HIGH_WATER_BYTES if high is None else high
-        if self._high_water < HIGH_WATER_BYTES:
-            self._tcp.set_write_buffer_limits(self._high_water)
+        self._tcp.set_write_buffer_limits(min(self._high_water, HIGH_WATER_BYTES))
 
     def get_write_buffer_size(self) -> int:
         return self._unsent_bytes + self._tcp.get_write_buffer_size()
