@@ -46,6 +46,8 @@ def test_every_step_is_of_an_operation_and_a_kind_that_exist() -> None:
         ("..", "data"),
         ("LOCK", "lock"),
         ("node.json.tmp", "identity"),
+        ("starts.json.tmp", "identity"),
+        ("cluster.json", "identity"),
         ("settings.json", "settings"),
         ("raft/state.log", "journal"),
         (f"{GROUP}/00000000000000000000.log", "segment"),
