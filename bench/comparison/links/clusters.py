@@ -196,7 +196,8 @@ class _KafkaSetup:
     def __init__(self, site: Site, node_ids: Sequence[int]) -> None:
         self._site, self._voters = site, node_ids[:3]
         is_wide = len(node_ids) > len(self._voters)
-        self._jvm, self._more = (WIDE_JVM, WIDE_SETTINGS) if is_wide else (apache_kafka.JVM, {})
+        self._jvm: Sequence[str] = WIDE_JVM if is_wide else apache_kafka.JVM
+        self._more = WIDE_SETTINGS if is_wide else {}
         self._cluster_id = apache_kafka.new_cluster_id()
         self._store = site.folder / "broker.pem"
         self._store.write_text(
