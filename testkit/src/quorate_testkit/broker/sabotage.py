@@ -43,7 +43,7 @@ _GROUP = r"[0-9a-f]{8}-[0-9a-f-]{27}-\d+"
 KINDS: Mapping[str, re.Pattern[str]] = {
     "lock": re.compile(r"LOCK"),
     "ballast": re.compile(r"disk-reserve"),
-    "identity": re.compile(r"((node|starts|cluster)\.json|clone)(\.tmp)?"),
+    "identity": re.compile(r"((node|starts|cluster)\.json|clone|copied)(\.tmp)?"),
     "settings": re.compile(r"settings\.json(\.tmp)?"),
     "journal": re.compile(r"raft/state\.log(\.tmp)?"),
     "segment": re.compile(rf"groups/{_GROUP}/\d+\.log"),
