@@ -70,8 +70,9 @@ class Partition:
         self.is_leader = True
         self.replica = self.state = Replica()
 
-    def kick(self) -> None:
-        pass
+    def want_members(self, voters: frozenset[Peer], learners: frozenset[Peer]) -> bool:
+        self.replica.want_members(voters, 0, learners)
+        return self.replica.membership_settled
 
 
 class Node:

@@ -32,6 +32,7 @@ from quorate_broker.core.log.jobs import Job
 from quorate_broker.core.log.remote_log import RemoteLog
 from quorate_broker.core.log.segments.prefetch import Prefetch
 from quorate_broker.core.partition.arrivals import Arrivals
+from quorate_broker.core.partition.controls import PartitionControls
 from quorate_broker.core.partition.effects import Effects
 from quorate_broker.core.partition.ports import Ports
 from quorate_broker.core.partition.ports import Traffic as Traffic
@@ -65,7 +66,7 @@ MARKER_MS = 10_000
 Ts = TypeVarTuple("Ts")
 
 
-class Partition(PartitionReads):
+class Partition(PartitionReads, PartitionControls):
     """The local replica of a partition. Request handlers use it as an
     `kafka.context.PartitionView`."""
 

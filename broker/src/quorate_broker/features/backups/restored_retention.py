@@ -35,7 +35,7 @@ def count_expiring(parts: BrokerComponents, topic: Topic) -> Expiring:
         partition = parts.replica_manager.get(topic.id, info.index)
         if partition is None or not partition.is_leader:
             continue
-        log, state = partition.replica.log, partition.state
+        log, state = partition.log, partition.state
         start = log.total_retention_start(until_ms, limits.ms, limits.bytes, state.high_watermark)
         if start > state.start_offset:
             records += start - state.start_offset

@@ -131,7 +131,7 @@ class NodeBackend:
         if state.loan is not None:
             partition.refresh()
         tiers = state.local_start_offset, state.remote.size_bytes
-        last_segments = partition.replica.log.segments[-2:]  # the active one may be empty
+        last_segments = partition.log.segments[-2:]  # the active one may be empty
         newest_ms = max((one.max_timestamp for one in last_segments), default=-1)
         return Log(state.start_offset, state.high_watermark, state.size_bytes, *tiers, newest_ms)
 

@@ -25,6 +25,6 @@ class LogEnds:
         partition = self._manager.get(topic_id, index)
         if partition is None:
             return self.measured.get((topic_id, index))
-        segments = partition.replica.log.segments
+        segments = partition.log.segments
         newest_ms = segments[-1].max_timestamp if segments else -1
         return LogEnd(partition.state.start_offset, partition.state.high_watermark, newest_ms)

@@ -306,7 +306,7 @@ def _make_source(partition: Partition, topic: int, index: int, offset: int) -> g
         offset,
         aborted,
         None if loan is None else loan.id,
-        partition.replica.log.find_cursor(offset) if has_more else None,
+        partition.log.find_cursor(offset) if has_more else None,
     )
 
 

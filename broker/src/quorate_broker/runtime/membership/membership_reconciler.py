@@ -164,13 +164,7 @@ class MembershipReconciler:
         self, partition: Partition, voting: Iterable[Member], learners: Iterable[Member] = ()
     ) -> bool:
         """Set the Raft group's target members, and return whether it already has them."""
-        now_ms = self._parts.clock.monotonic_ms()
-        replica = partition.replica
-        replica.want_members(to_peers(voting), now_ms, to_peers(learners))
-        if replica.state.membership_settled:
-            return True
-        partition.kick()
-        return False
+        return partition.want_members(to_peers(voting), to_peers(learners))
 
     async def _remove_drained(self, image: Image) -> None:
         state = self._parts.controller.partition.state

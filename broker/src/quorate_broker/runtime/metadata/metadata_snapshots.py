@@ -40,13 +40,13 @@ class MetadataSnapshots:
 
     def _take(self, next_offset: int, size: int) -> pacing.Steps[None]:
         """Drops its result if the log gets another snapshot or a later start in the meantime."""
-        partition, log = self._partition, self._partition.replica.log
+        partition, log = self._partition, self._partition.log
         before, self._is_encoding = log.state, True
         try:
             content = yield from self._encode()
         finally:
             self._is_encoding = False
-        if partition.is_stopped or partition.replica.log is not log or log.state is not before:
+        if partition.is_stopped or partition.log is not log or log.state is not before:
             return
         is_kept = next_offset >= partition.state.start_offset
         if is_kept and keep_state(partition, next_offset, content):

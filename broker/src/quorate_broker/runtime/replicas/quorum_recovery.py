@@ -249,7 +249,7 @@ def _pack_snapshot(
     me: Peer, partition: partitions.Partition, remote: RemoteLog
 ) -> tuple[int, int, bytes]:
     """Describe a log whose records are all in the store. Its index is beyond the replica's log."""
-    found, end = partition.replica.log, remote.next_offset
+    found, end = partition.log, remote.next_offset
     index, term = found.last_index + end - found.next_offset, max(1, remote.epoch_at(end))
     prefix = Prefix(index, term, end, index + 1 - end, end, membership.of((me,)).encode(), remote)
     return index, term, snapshot.encode(prefix, DerivedState(index).snapshot(), None)

@@ -78,7 +78,7 @@ def _is_voter(local: Partition) -> bool:
 
 
 def _is_suspect_copy(local: Partition) -> bool:
-    return trust.rules_of(local.replica.log).has_lost_votes
+    return trust.rules_of(local.log).has_lost_votes
 
 
 def _has_former_disk(local: Partition, me: Member) -> bool:

@@ -106,7 +106,7 @@ class Scheduler:
     def _start_election(self, partition: Partition) -> None:
         if partition.state.awaits_turn:
             self.subtract_pause(now_ms := self._clock.monotonic_ms())
-            partition.feed(partition.replica.take_turn, now_ms)
+            partition.take_turn(now_ms)
 
     # -- time
 
@@ -163,13 +163,11 @@ class Scheduler:
             elif have_returned and partition.is_leader:
                 self.enqueue(self.catch_ups, partition, self._start_catch_up)
             else:
-                partition.feed_quietly(
-                    partition.replica.contact_changed, self._clock.monotonic_ms()
-                )
+                partition.contact_changed(self._clock.monotonic_ms(), is_quiet=True)
 
     def _start_catch_up(self, partition: Partition) -> None:
         now_ms = self._clock.monotonic_ms()
-        partition.feed(partition.replica.contact_changed, now_ms)
+        partition.contact_changed(now_ms)
         partition.tick(now_ms)
 
 

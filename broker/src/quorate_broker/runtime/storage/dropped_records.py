@@ -52,7 +52,7 @@ def drop(parts: BrokerComponents, asked: DropRecords) -> None:
     topic = parts.controller.image.topics_by_id.get(asked.topic_id)
     if partition is None or topic is None or not partition.is_leader:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
-    remote = partition.replica.log.planned_remote
+    remote = partition.log.planned_remote
     if asked.is_uploaded or (remote.spans and asked.offset <= remote.next_offset):
         if not parts.store.may_delete_segments(partition):
             reason = f"not all replicas of {partition.name} see the cluster's object store"

@@ -160,7 +160,7 @@ class SpaceReclaimer:
             return False
         return any(
             topic.effective_config(self._parts.settings).uploads
-            and one.replica.log.start_offset < one.replica.log.active_offset
+            and one.log.start_offset < one.log.active_offset
             for topic, _, one in self._with_leaders()
         )
 
@@ -231,7 +231,7 @@ class SpaceReclaimer:
         )
 
     def _segments(self, partition: Partition, end_offset: int) -> tuple[SealedSegment, ...]:
-        found, wall_ms = partition.replica.log, self._parts.clock.wall_ms()
+        found, wall_ms = partition.log, self._parts.clock.wall_ms()
         return tuple(
             SealedSegment(end, segment.size, found.written_ms(segment, wall_ms))
             for segment, end in found.sealed_segments(found.planned_start, end_offset)
@@ -264,5 +264,5 @@ class SpaceReclaimer:
 
 
 def _is_freed(partition: Partition, start: int) -> bool:
-    found = partition.replica.log
+    found = partition.log
     return partition.is_stopped or (found.start_offset >= start and not found.removing)

@@ -232,8 +232,8 @@ class Copier:
 @contextlib.contextmanager
 def _changing(target: Target) -> Iterator[None]:
     """Guards a change of the target's log, and has the partition replicate its new entries."""
-    before = target.partition.replica.log.last_index
+    before = target.partition.log.last_index
     with target.guarded():
         yield
-    if target.partition.replica.log.last_index != before:
+    if target.partition.log.last_index != before:
         target.partition.kick()

@@ -152,7 +152,7 @@ class LocalCluster:
             mirror.version if mirror else -1,
             state.term,
             state.next_offset,
-            partition.replica.log.high_watermark(state.commit_index) == state.next_offset,
+            partition.log.high_watermark(state.commit_index) == state.next_offset,
             tuple((p.producer_id, p.first_offset) for p in producers if p.first_offset > NONE_OPEN),
             progress,
             _measure(partition) if mirror and mirror.was_primary and mirror.is_copying else -1,
@@ -169,7 +169,7 @@ class LocalCluster:
 
 
 def _measure(partition: Partition) -> int:
-    log = partition.replica.log
+    log = partition.log
     first_local = max(log.start_offset, log.uploaded_offset)
     return log.remote.size_bytes + log.size_between(first_local, log.next_offset)
 

@@ -74,7 +74,7 @@ class LogLeader:
         topic = self._parts.controller.image.topics.get(SCHEMAS_TOPIC)
         partition = None if topic is None else self._parts.replica_manager.get(topic.id, 0)
         if partition is not None and partition.is_leader:
-            partition.feed(partition.replica.end_loan, NO_LOAN_MS)
+            partition.pause_loans(NO_LOAN_MS)
         if topic is None or partition is None or not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return str(topic.id), partition
@@ -90,7 +90,7 @@ class LogLeader:
         buffers = partition.scan(offset, CHUNK_BYTES, end) if offset < end else []
         after = batch.parse_header(buffers[-1]).next_offset if buffers else end
         found = b"".join(buffers)
-        edition = partition.state.term, partition.replica.log.clean_to
+        edition = partition.state.term, partition.log.clean_to
         has_aborts = buffers and partition.state.aborted_transactions(offset, after)
         aborted = _find_aborted(partition, found) if has_aborts else frozenset()
         return Chunk(
@@ -165,7 +165,7 @@ class LogLeader:
 
 def _committed_offset(partition: Partition) -> int:
     """With write caching, the high watermark would include records that can still be lost."""
-    return partition.replica.log.high_watermark(partition.state.commit_index)
+    return partition.log.high_watermark(partition.state.commit_index)
 
 
 def _choose_range(topic_id: str, partition: Partition, position: Position) -> tuple[int, int, bool]:

@@ -23,7 +23,7 @@ class Leadership:
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
-        self.log = partition.replica.log
+        self.log = partition.log
         self.lock = asyncio.Lock()
         """Held from the first write to the store until the objects are committed or abandoned."""
         self.task: asyncio.Task[None] | None = None
@@ -40,7 +40,7 @@ class Leadership:
     @property
     def is_current(self) -> bool:
         partition = self.partition
-        is_same = partition.state.term == self._term and partition.replica.log is self.log
+        is_same = partition.state.term == self._term and partition.log is self.log
         return is_same and partition.is_leader
 
     def poll_activity(self) -> bool:
@@ -105,7 +105,7 @@ class Leadership:
             self.partition.move_local_start(start).add_done_callback(lambda done: done.exception())
         is_last = log.active_offset <= uploaded < expired == log.next_offset == self.final_offset
         if may_roll and is_last:
-            self.partition.feed(self.partition.replica.roll)
+            self.partition.roll()
         return may_roll and is_last
 
     async def settled_log(self) -> RemoteLog:

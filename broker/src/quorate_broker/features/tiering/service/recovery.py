@@ -73,7 +73,7 @@ class Rebuilds:
         return result
 
     def _position(self, partition: Partition) -> object:
-        found = partition.replica.log
+        found = partition.log
         return found.last_term, found.last_index
 
     async def run(self) -> None:
@@ -113,7 +113,7 @@ class _Rebuild:
             advice = "If the store is lost too, run `quorate store take-ownership --force`"
             raise StoreError(f"{self._owner.message}. {advice}")
         listed = await rebuilding.list_data(self._store, self._folder)
-        own = self._partition.replica.log
+        own = self._partition.log
         start = end = term = 0
         if not self._partition.is_stopped:
             start, end, term = own.planned_remote.start_offset, own.next_offset, own.last_term

@@ -56,7 +56,7 @@ def of_broker(parts: BrokerComponents, topics: Sequence[str]) -> _Found:
 
 
 def _describe(index: int, partition: Partition, uploads: bool) -> TieredPartition:
-    state, log = partition.state, partition.replica.log
+    state, log = partition.state, partition.log
     waiting = log.sealed_segments(log.uploaded_offset, log.next_offset) if uploads else ()
     return {
         "partition": index,

@@ -21,7 +21,6 @@ import logging
 import uuid
 from collections.abc import Mapping
 
-from quorate_broker.core.log.settings import LogSettings
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.components import BrokerComponents
@@ -132,10 +131,10 @@ class LogRetention(MaintenanceTask):
         """Limit the segment size of a newly opened log, without waiting for the next check."""
         if self._settings.storage_full_policy != DROP_OLDEST:
             return
-        most, found = self._limit_segments(), partition.replica.log
+        most, found = self._limit_segments(), partition.log
         is_internal = self._parts.replica_manager.is_internal(partition)
         if not is_internal and most != NO_LIMIT and found.settings.segment_bytes > most:
-            _apply_settings(partition, dataclasses.replace(found.settings, segment_bytes=most))
+            partition.configure_log(dataclasses.replace(found.settings, segment_bytes=most))
 
     def _configure(self, topic: Topic, partition: Partition) -> None:
         """Apply the topic's settings, and roll an oversized segment now.
@@ -148,10 +147,10 @@ class LogRetention(MaintenanceTask):
         most = self._most_segment_bytes if is_limited else NO_LIMIT
         if most != NO_LIMIT and not topic.internal:
             wanted = dataclasses.replace(wanted, segment_bytes=min(wanted.segment_bytes, most))
-        found = partition.replica.log
-        _apply_settings(partition, wanted)
+        found = partition.log
+        partition.configure_log(wanted)
         if most != NO_LIMIT and found.segments and found.segments[-1].size > wanted.segment_bytes:
-            partition.feed(partition.replica.roll)
+            partition.roll()
 
     def _waits_for_backup(self, partition: Partition) -> bool:
         return self._is_pinned(partition) and not self._disk_space.is_scarce
@@ -192,7 +191,7 @@ class LogRetention(MaintenanceTask):
         limits, now_ms = topic_retention(config), self._parts.clock.expiry_ms()
         if not limits.deletes or not self._may_delete(partition, now_ms):
             return None
-        found = partition.replica.log
+        found = partition.log
         age_ms = limits.ms if by_age else NO_LIMIT
         start = found.total_retention_start(
             now_ms, age_ms, limits.bytes, partition.state.high_watermark
@@ -223,7 +222,7 @@ class LogRetention(MaintenanceTask):
         if topic is None or partition.is_stopped or not partition.is_leader:
             return None
         limits = topic_retention(topic.effective_config(self._settings))
-        found, now_ms = partition.replica.log, self._parts.clock.expiry_ms()
+        found, now_ms = partition.log, self._parts.clock.expiry_ms()
         start, earliest_ms = found.planned_remote.start_offset, now_ms - limits.ms
         is_overdue = (
             limits.deletes
@@ -235,7 +234,7 @@ class LogRetention(MaintenanceTask):
 
 def _move_start(partition: Partition, start: int) -> int | None:
     """Propose a new log start offset. Returns it, or None if the start stays where it is."""
-    found = partition.replica.log
+    found = partition.log
     if start <= min(found.planned_start, found.planned_remote.start_offset):
         return None
     try:
@@ -246,11 +245,3 @@ def _move_start(partition: Partition, start: int) -> int | None:
     # Ignore a failure, because the next retention check tries again.
     moved.add_done_callback(lambda done: done.exception())
     return start
-
-
-def _apply_settings(partition: Partition, settings: LogSettings) -> None:
-    """Apply settings to a log. If the native extension is currently appending to the log, the next
-    `Replica.drain` returns the log to Python, so that the settings take effect."""
-    if partition.replica.log.settings != settings:
-        partition.replica.log.settings = settings
-        partition.kick()

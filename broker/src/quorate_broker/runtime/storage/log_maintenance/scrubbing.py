@@ -58,9 +58,9 @@ class LogScrubbing(MaintenanceTask):
 
     async def scrub(self, partition: Partition) -> None:
         """Read and verify the inactive segments of one log."""
-        found = partition.replica.log
+        found = partition.log
         round_ = Scrub(found)
-        while partition.replica.log is found and not partition.is_stopped:
+        while partition.log is found and not partition.is_stopped:
             before = round_.bytes_read
             try:
                 with partition.busy():
@@ -71,7 +71,7 @@ class LogScrubbing(MaintenanceTask):
                 return
             if damage is None:
                 return
-            if partition.replica.log is found and not partition.is_stopped:
+            if partition.log is found and not partition.is_stopped:
                 _handle_damage(partition, [one for one in damage if round_.is_current(one)])
             rate = self._settings.log_scrub_max_bytes_per_second
             await asyncio.sleep((round_.bytes_read - before) / rate)
