@@ -138,6 +138,26 @@ class Appended:
     max_timestamp: int
     """As stored: the extension may have raised the batch's LogAppendTime."""
 
+class Question:
+    """A lent connection waits with a Produce request that begins a transaction on a log."""
+
+    client: int
+    asked_at: int
+    """The position of the question among the extension's loans and markers. It is not a time."""
+    transactional_id: str
+    producer_id: int
+    producer_epoch: int
+    version: int
+    """The version of the Produce request."""
+    partitions: list[tuple[str, int]]
+
+class TransactionState:
+    """See `partition.transaction_table.TransactionalProducer`."""
+
+    epoch: int
+    coordinator_epoch: int
+    is_open: bool
+
 class Borrower:
     """The extension's decision logic. The work that its calls cause starts at `end_turn`."""
 
@@ -177,13 +197,34 @@ class Borrower:
     def watch(self, loan: int) -> None:
         """Wakes Python as soon as this loan has more committed and synced entries."""
 
-    def append(self, loan: int, batch: _Buffer, is_checked: bool) -> Appended | None:
-        """On a leader, appends a validated batch.
+    def append(self, loan: int, batch: _Buffer, checked: object | None) -> Appended | None:
+        """On a leader, appends a validated batch, whose transaction Python has verified.
 
-        None means that the batch is refused. `is_checked` means that Python has verified it as the
-        producer's next batch, and the loan tracks that producer from now on; or that it is the
-        marker of a released producer.
+        None means that the batch is refused. If Python has checked the batch or marker against its
+        tables, `checked` is the `partition.loan_spec.VouchedProducer` before the batch, and the
+        loan tracks that producer from now on.
         """
+
+    def find_transaction(self, loan: int, producer_id: int) -> TransactionState | None:
+        """Returns the state of a transactional producer that the loan tracks."""
+
+    def take_questions(self) -> list[Question]:
+        """Returns the new questions. Answer each one with `permit` or `revoke`."""
+
+    def permit(self, client: int, permit: object) -> None:
+        """Continues with the client's request, with a `data_path.transaction_lending.Permit`."""
+
+    def append_markers(
+        self, number: int, loans: list[int], batch: _Buffer, raises_epoch: bool, timeout_ms: int
+    ) -> list[int]:
+        """Appends a marker to these logs, and returns the positions of the loans that refuse it.
+
+        Unless all of them refuse it, `take_ended_markers` later returns `number`.
+        """
+
+    def take_ended_markers(self) -> list[tuple[int, list[tuple[int, int]]]]:
+        """Returns the `number` of each finished call of `append_markers`, with the position and the
+        error code of each marker that may not be committed."""
 
     def withhold_unless_known(self, loan: int, producer_id: int) -> bool:
         """Whether the loan checks this producer's batches.
@@ -532,7 +573,10 @@ class Simulation(Borrower):
         """Handles an OffsetCommit request. Returns False if Python has to handle it."""
 
     def produce(self, client: int, frame: bytes, grant: object, wall_ms: int) -> bool:
-        """Handles a Produce request. Returns False if Python has to handle it."""
+        """Handles a Produce request. Returns False if it waits, or Python has to handle it."""
+
+    def awaits_permit(self, client: int) -> bool:
+        """Whether the client's next request waits for the answer to a `Question`."""
 
     def read(self, loan: int, offset: int, limit: int) -> Read | None: ...
     def receive(self, link: int, frame: bytes) -> bool:

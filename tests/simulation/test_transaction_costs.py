@@ -5,10 +5,11 @@ import collections
 import pytest
 
 from quorate_broker.core.partition.partition import Partition
+from quorate_broker.core.partition.replica import Replica
 from quorate_broker.core.raft.lending import RaftLoan
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
-from quorate_testkit.broker.simulation.whole import transactional
+from quorate_testkit.broker.simulation.whole import lent_transactions, transactional
 from quorate_testkit.broker.simulation.whole.lent_offsets import ScriptedCommits
 
 TRANSACTIONS = 30
@@ -28,7 +29,7 @@ class Producer(transactional.TransactionalProducer):
 @pytest.mark.parametrize(
     ("version", "limits"),
     [
-        (1, {"messages": 6, "passes": 14, "recalls": 0, "commands": 7.5}),
+        (1, {"messages": 6, "passes": 14, "recalls": 0, "commands": 5}),
         (2, {"messages": 2, "passes": 8, "recalls": 0, "commands": 4}),
     ],
 )
@@ -60,3 +61,36 @@ def test_commits_and_aborts_with_offsets_end_no_loan_and_need_no_retry(
     assert Transactions(0).run().seen["transaction aborted"] > 2
     found = {name: counts[name] / TRANSACTIONS for name in limits}
     assert all(found[name] <= limit for name, limit in limits.items()), found
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_python_appends_nothing_to_the_partitions_of_a_transaction(version, monkeypatch):
+    appended, verified = collections.Counter(), []
+    propose, confirm = Replica.propose, TransactionCoordinators.confirm
+
+    def count(replica, data, header):
+        appended[header.is_transactional] += 1
+        return propose(replica, data, header)
+
+    class Wide(lent_transactions.ScriptedTransactions):
+        async def _play(self):
+            every = range(lent_transactions.PARTITIONS)
+            await self._admin.make(transactional.TRANSACTIONAL, len(every), 3)
+            await self._begin("wide", version)
+            for _ in range(3):
+                await self._producer.pause(0.3, 0.4)
+                await self._producer.transact(*every)
+            await self._producer.pause(0.3, 0.4)
+            with monkeypatch.context() as patch:
+                patch.setattr(Replica, "propose", count)
+                patch.setattr(
+                    TransactionCoordinators,
+                    "confirm",
+                    lambda *arguments: verified.append(1) or confirm(*arguments),
+                )
+                await self._producer.transact(*every)
+                await self._producer.pause(0.3, 0.4)
+
+    Wide(0).run()
+    assert (appended[True], appended[False] > 0) == (0, True)
+    assert len(verified) == (3 if version == 1 else lent_transactions.PARTITIONS)

@@ -285,6 +285,10 @@ impl Connection {
                         session.bytes.count(size - PREFIX_SIZE);
                         None
                     }
+                    Verdict::Asked => {
+                        shared.mailbox.wake_python();
+                        Some(Stop::Paused)
+                    }
                     Verdict::Later => Some(Stop::Paused),
                     Verdict::Refused => Some(Stop::Refused),
                 }
@@ -298,7 +302,7 @@ impl Connection {
                         bytes.advance(size);
                         None
                     }
-                    Verdict::Later => Some(Stop::Paused),
+                    Verdict::Later | Verdict::Asked => Some(Stop::Paused),
                     Verdict::Refused => Some(Stop::Refused),
                 }
             }

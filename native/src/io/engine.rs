@@ -71,6 +71,12 @@ impl Shared {
         }
     }
 
+    /// Wakes one thread whose shard has work. That thread also sees to the other shards.
+    pub fn wake_one(&self) {
+        let owner = (self.borrower.list_due()).find_map(|shard| self.inboxes[shard].get());
+        owner.inspect(|it| it.post(Command::EndTurn));
+    }
+
     /// Returns the interval between the turns of a thread, or 0. See `pacing`.
     pub fn find_interval_us(&self) -> i64 {
         let active_logs = self.borrower.count_active_loans();

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use super::permits::Verification;
 use crate::wire::offset_commit;
 use crate::wire::produce::{self, BatchError};
 
@@ -49,6 +50,7 @@ pub struct Client {
     pub is_revoked: bool,
     /// Whether reading is paused until a response has been sent.
     pub is_paused: bool,
+    pub verification: Verification,
 }
 
 impl Client {

@@ -17,8 +17,10 @@ mod clients;
 mod directory;
 pub mod journal;
 pub mod loan;
+pub mod markers;
 pub mod offset_commit;
-mod producers;
+pub mod permits;
+pub mod producers;
 mod recent;
 pub mod running_writes;
 pub mod send_queue;
@@ -51,6 +53,7 @@ use crate::wire::rpc::Frame;
 use backlogs::Backlogs;
 use clients::Client;
 use directory::Directory;
+use permits::{Permit, Question};
 use shard::{Shard, Totals};
 use spec::{LoanId, LoanSpec, Recalled, Report, Role, SocketId, Ticket, Waiter};
 use traffic::{Fetched, Traffic};
@@ -76,8 +79,17 @@ pub enum Verdict {
     Taken,
     /// The client has too many requests in progress, or its followers' links are full. Retry after `Outputs::resume`.
     Later,
+    /// Python has to be woken for a new `Question`. Retry after `Outputs::resume`.
+    Asked,
     /// The request and its connection have to return to Python.
     Refused,
+}
+
+/// The result of a request whose batches the loans can accept.
+enum Appended {
+    At(Vec<Offsets>),
+    /// Nothing was appended, because a batch begins a transaction and has no valid permit.
+    Unverified,
 }
 
 pub struct Borrower {
@@ -86,6 +98,9 @@ pub struct Borrower {
     totals: Arc<Totals>,
     directory: RwLock<Directory>,
     clients: RwLock<HashMap<SocketId, Arc<Mutex<Client>>>>,
+    /// At most one question of each client.
+    questions: Mutex<Vec<Question>>,
+    markers: Mutex<markers::Writing>,
     pub traffic: Traffic,
     last_id: AtomicU64,
     active_loans: AtomicUsize,
@@ -105,6 +120,8 @@ impl Borrower {
             totals,
             directory: RwLock::default(),
             clients: RwLock::default(),
+            questions: Mutex::default(),
+            markers: Mutex::default(),
             traffic: Traffic::default(),
             last_id: AtomicU64::new(0),
             active_loans: AtomicUsize::new(0),
@@ -238,6 +255,9 @@ impl Borrower {
     /// Records the result of one batch, and sends the responses that are now complete.
     pub fn answer(&self, ticket: Ticket, error: Option<&BatchError>, outputs: &mut dyn Outputs) {
         let socket = ticket.client;
+        if socket == markers::COORDINATOR {
+            return self.end_marker(ticket, error.map(|it| it.code), outputs);
+        }
         self.with_client(socket, |client| {
             let responses = client.answer(ticket.request, ticket.batch, error);
             if !responses.is_empty() {
@@ -272,11 +292,15 @@ impl Borrower {
         }
         self.offer_request(socket, |client| {
             let call = (socket, client.count_requests());
-            let offsets = self.append_all(call, request, &loans?, received, size)?;
+            let permit = client.verification.permit.as_ref();
+            let offsets = match self.append_all(call, (request, permit), &loans?, received, size)? {
+                Appended::At(offsets) => offsets,
+                Appended::Unverified => return self.ask(call, request, &mut client.verification),
+            };
             let response = clients::Response::Produce(Response::new(request, &offsets));
             client.add(response, offsets.len(), size);
             self.traffic.count_produced(&request.batches);
-            Some(())
+            Some(Verdict::Taken)
         })
     }
 
@@ -292,17 +316,20 @@ impl Borrower {
     fn offer_request(
         &self,
         socket: SocketId,
-        take: impl FnOnce(&mut Client) -> Option<()>,
+        take: impl FnOnce(&mut Client) -> Option<Verdict>,
     ) -> Verdict {
         let verdict = self.with_client(socket, |client| {
             if client.is_revoked {
                 return None;
             }
+            if client.verification.is_waiting {
+                return Some(Verdict::Later);
+            }
             if client.is_full() {
                 client.is_paused = true;
                 return Some(Verdict::Later);
             }
-            take(client).map(|()| Verdict::Taken)
+            take(client)
         });
         verdict.flatten().unwrap_or(Verdict::Refused)
     }
@@ -311,18 +338,25 @@ impl Borrower {
     fn append_all(
         &self,
         (socket, number): (SocketId, u64),
-        request: &Request,
+        (request, permit): (&Request, Option<&Permit>),
         loans: &[LoanId],
         received: &mut BytesMut,
         size: usize,
-    ) -> Option<Vec<Offsets>> {
+    ) -> Option<Appended> {
         let owners: BTreeSet<_> = loans.iter().map(|&id| self.find_owner(id)).collect();
         let locked = owners.into_iter().map(|it| (it, self.lock_shard(it)));
         let mut shards: BTreeMap<_, _> = locked.collect();
         let batches = request.batches.iter().zip(loans);
         let admit = |(batch, &id)| admit(&shards[&self.find_owner(id)], id, request, batch);
         let mut offsets: Vec<_> = batches.clone().map(admit).collect::<Option<_>>()?;
-        self.totals.has_room().then_some(())?;
+        let is_verified = |(batch, &id): (&Batch, _)| {
+            let permit = permit.filter(|it| it.covers(request, batch));
+            let loan = shards[&self.find_owner(id)].find(id);
+            loan.is_some_and(|it| it.producers.is_verified(&batch.header, permit))
+        };
+        if request.transactional_id.is_some() && !batches.clone().all(is_verified) {
+            return Some(Appended::Unverified);
+        }
         let (mut frame, mut at) = (received.split_to(size), 0);
         for (place, (batch, &id)) in batches.enumerate() {
             frame.advance(batch.place.start - at);
@@ -347,7 +381,7 @@ impl Borrower {
                 });
             });
         }
-        Some(offsets)
+        Some(Appended::At(offsets))
     }
 
     /// Sends a Fetch response whose records have these `sizes`. Returns false, and sends
@@ -393,7 +427,7 @@ impl Borrower {
 
 /// Returns the offsets that the batch would get, or None if its loan cannot accept it.
 fn admit(shard: &Shard, id: LoanId, request: &Request, batch: &Batch) -> Option<Offsets> {
-    let loan = shard.find(id)?;
+    let loan = shard.find_appendable(id, &batch.header, batch.place.len())?;
     let Role::Leader(leader) = &loan.spec.role else {
         return None;
     };
@@ -401,8 +435,7 @@ fn admit(shard: &Shard, id: LoanId, request: &Request, batch: &Batch) -> Option<
     let is_patient = i64::from(request.timeout_ms) >= 2 * loan.spec.limits.stall_ms;
     let is_taken = (request.acks != -1 || leader.takes_acks_all)
         && (request.acks == 0 || is_patient)
-        && !shard.has_full_link(id)
-        && loan.may_append(&batch.header, batch.place.len(), false, shard.now_ms);
+        && loan.producers.allows(&batch.header);
     is_taken.then_some(Offsets {
         base: loan.spec.next_offset,
         log_start: leader.start_offset,

@@ -107,7 +107,7 @@ impl Borrower {
             let written = offsets.plan(&wanted, wall_ms)?;
             let batch = offset_commit::encode_batch(&committer.grant.group_id, &written, wall_ms)?;
             let mut shard = self.lock_owner(committer.loan);
-            let (_, last_index) = shard.append(committer.loan, batch, false)?;
+            let (_, last_index) = shard.append(committer.loan, batch, None)?;
             let waiter = Waiter {
                 ticket: Ticket {
                     client: socket,
@@ -128,7 +128,7 @@ impl Borrower {
             }
             offsets.changes.clients.insert(socket, shard.now_ms);
             offsets.changes.last_index = Some(last_index);
-            Some(())
+            Some(Verdict::Taken)
         })
     }
 }

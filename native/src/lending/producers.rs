@@ -1,18 +1,40 @@
-//! The producer state of a lent log on its leader: the next sequence number of each producer that
-//! the loan checks itself (`vouched`). A producer that neither Python nor the loan knows may begin
-//! with sequence number 0. The reference is `quorate_broker.core.partition.producers`.
+//! The producer state of a lent log on its leader: the sequence numbers and the transactions of the
+//! producers that the loan checks itself (`vouched`). A producer that neither Python nor the loan
+//! knows may begin with sequence number 0. The references are
+//! `quorate_broker.core.partition.producers` and `partition.transaction_table`.
 
 use std::collections::HashMap;
 
+use super::permits::{Moment, Permit};
 use super::spec::Leader;
 use crate::wire::batch::{Header, Kind, Sequence};
 
 const MAX_PRODUCERS: usize = 20_000;
 
+/// The state of a producer that has written transactional batches or markers.
+#[derive(Clone, Copy)]
+pub struct Transactional {
+    /// The greatest epoch of the producer's batches and markers.
+    pub epoch: i16,
+    /// The coordinator epoch of the last marker, or -1.
+    pub coordinator_epoch: i32,
+    pub is_open: bool,
+}
+
+/// All that a partition knows of one producer.
+#[derive(Clone, Copy, Default)]
+pub struct Producer {
+    pub next: Option<Sequence>,
+    pub transactional: Option<Transactional>,
+}
+
+#[derive(Clone, Copy, Default)]
 struct Vouched {
-    next: Sequence,
-    kind: Kind,
-    last_index: i64,
+    state: Producer,
+    /// The index of the producer's last entry in this loan.
+    last_index: Option<i64>,
+    /// A transaction of the producer may have ended up to this moment, without a new epoch.
+    since: Moment,
 }
 
 #[derive(Default)]
@@ -20,38 +42,125 @@ pub struct Producers {
     vouched: HashMap<i64, Vouched>,
     /// Python may know producers up to this id that are not in `vouched`.
     withheld_id: i64,
+    lent_at: Moment,
+}
+
+impl Producer {
+    fn is_continued_by(&self, header: &Header) -> bool {
+        let is_transactional = header.kind == Kind::Transactional;
+        let is_allowed = self.transactional.is_none_or(|known| {
+            header.producer_epoch >= known.epoch && (is_transactional || !known.is_open)
+        });
+        let is_next = match (header.sequence, self.next) {
+            (None, _) => is_transactional,
+            (Some(first), None) => first.number == 0,
+            (Some(first), Some(next)) if first.epoch > next.epoch => {
+                is_transactional && first.number == 0
+            }
+            (Some(first), Some(next)) => first == next,
+        };
+        is_allowed && is_next
+    }
+
+    /// False for a marker that is fenced or a duplicate.
+    fn needs_marker(&self, marker: &Header, raises_epoch: bool) -> bool {
+        self.transactional.is_none_or(|known| {
+            let is_new = match known.is_open {
+                _ if marker.producer_epoch != known.epoch => marker.producer_epoch > known.epoch,
+                true => !raises_epoch,
+                false => marker.coordinator_epoch != known.coordinator_epoch,
+            };
+            is_new && marker.coordinator_epoch >= known.coordinator_epoch
+        })
+    }
+
+    fn record(&mut self, header: &Header) {
+        self.next = header.next_sequence().or(self.next);
+        let (before, epoch) = (self.transactional, header.producer_epoch);
+        self.transactional = match header.kind {
+            Kind::Plain => before,
+            Kind::Transactional => Some(Transactional {
+                epoch,
+                coordinator_epoch: before.map_or(-1, |it| it.coordinator_epoch),
+                is_open: true,
+            }),
+            Kind::Marker => Some(Transactional {
+                epoch: before.map_or(epoch, |it| it.epoch.max(epoch)),
+                coordinator_epoch: header.coordinator_epoch,
+                is_open: false,
+            }),
+        };
+    }
+}
+
+impl Vouched {
+    fn new(state: Producer, since: Moment) -> Self {
+        Self {
+            state,
+            last_index: None,
+            since,
+        }
+    }
 }
 
 impl Producers {
     pub fn new(leader: &Leader) -> Self {
-        let vouch = |&next: &Sequence| {
-            let known = Vouched {
-                next,
-                kind: Kind::Plain,
-                last_index: -1,
-            };
-            (next.producer_id, known)
-        };
+        let lent_at = Moment::now();
+        let vouch = |&(id, state): &_| (id, Vouched::new(state, lent_at));
         Self {
             vouched: leader.producers.iter().map(vouch).collect(),
             withheld_id: leader.withheld_producer_id,
+            lent_at,
         }
     }
 
-    /// Whether the batch may be appended. `is_checked` means that Python has already checked the
-    /// producer's epoch and sequence number.
-    pub fn allows(&self, header: &Header, is_checked: bool) -> bool {
-        match self.vouched.get(&header.producer_id) {
-            Some(known) => (header.sequence, header.kind) == (Some(known.next), known.kind),
-            None if header.producer_id < 0 => true,
-            None => (is_checked || self.is_new(header)) && self.vouched.len() < MAX_PRODUCERS,
-        }
+    /// Returns None if only Python can check this producer.
+    fn find(&self, producer_id: i64) -> Option<Vouched> {
+        let is_new = producer_id > self.withheld_id && self.vouched.len() < MAX_PRODUCERS;
+        let new = is_new.then(|| Vouched::new(Producer::default(), self.lent_at));
+        self.vouched.get(&producer_id).copied().or(new)
     }
 
-    fn is_new(&self, header: &Header) -> bool {
-        header.producer_id > self.withheld_id
-            && header.kind == Kind::Plain
-            && header.sequence.is_some_and(|it| it.number == 0)
+    pub fn find_transactional(&self, producer_id: i64) -> Option<Transactional> {
+        self.vouched.get(&producer_id)?.state.transactional
+    }
+
+    /// Whether this is the producer's next batch. A client's batch also needs `is_verified`.
+    pub fn allows(&self, header: &Header) -> bool {
+        let known = || self.find(header.producer_id);
+        header.producer_id < 0 || known().is_some_and(|it| it.state.is_continued_by(header))
+    }
+
+    /// Whether Python's check of a batch is enough, because Python knows all earlier batches.
+    pub fn may_vouch(&self, producer_id: i64) -> bool {
+        !self.vouched.contains_key(&producer_id) && self.vouched.len() < MAX_PRODUCERS
+    }
+
+    /// Takes over a producer from Python, which may have ended a transaction of it.
+    pub fn vouch(&mut self, producer_id: i64, state: Producer) {
+        (self.vouched).insert(producer_id, Vouched::new(state, Moment::now()));
+    }
+
+    /// Whether the batch begins no transaction, or one that is certain to get its marker.
+    pub fn is_verified(&self, header: &Header, permit: Option<&Permit>) -> bool {
+        let is_verified = |known: Vouched| {
+            let last = known.state.transactional;
+            let coordinator_epoch = last.map_or(-1, |it| it.coordinator_epoch);
+            last.is_some_and(|it| it.is_open && it.epoch == header.producer_epoch)
+                || permit.is_some_and(|it| it.is_newer_than(known.since, coordinator_epoch))
+        };
+        header.kind == Kind::Plain || self.find(header.producer_id).is_some_and(is_verified)
+    }
+
+    pub fn needs_marker(&self, marker: &Header, raises_epoch: bool) -> bool {
+        let known = self.find(marker.producer_id);
+        marker.kind == Kind::Marker
+            && known.is_some_and(|it| it.state.needs_marker(marker, raises_epoch))
+    }
+
+    /// Makes the producer's earlier permits invalid, after a marker that has kept its epoch.
+    pub fn end_permits(&mut self, producer_id: i64) {
+        (self.vouched.entry(producer_id)).and_modify(|it| it.since = Moment::now());
     }
 
     /// Returns whether the loan checks this producer's batches. If not, Python must check the
@@ -65,22 +174,17 @@ impl Producers {
     }
 
     pub fn record(&mut self, header: &Header, last_index: i64) {
-        let (id, kind) = (header.producer_id, header.kind);
-        if let Some(next) = header.next_sequence() {
-            let known = Vouched {
-                next,
-                kind,
-                last_index,
-            };
-            self.vouched.insert(id, known);
-        } else {
-            self.withhold_unless_known(id);
+        if header.producer_id >= 0 {
+            let new = Vouched::new(Producer::default(), self.lent_at);
+            let known = self.vouched.entry(header.producer_id).or_insert(new);
+            known.state.record(header);
+            known.last_index = Some(last_index);
         }
     }
 
     /// Leaves the producer's next batch to Python. Returns the last index of its previous batch.
     pub fn release(&mut self, producer_id: i64) -> Option<i64> {
         self.withheld_id = self.withheld_id.max(producer_id);
-        self.vouched.remove(&producer_id).map(|it| it.last_index)
+        self.vouched.remove(&producer_id)?.last_index
     }
 }

@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use super::Outputs;
 use super::backlogs::{Backlogs, Pressure};
 use super::loan::Loan;
+use super::producers::{Producer, Transactional};
 use super::running_writes::{EndedWrite, RunningWrites};
 use super::spec::{LoanId, LoanSpec, Recalled, Report, Role, SocketId, Ticket};
 use super::subscription::{End, Query};
@@ -134,6 +135,14 @@ impl Shard {
         })
     }
 
+    /// Answers also after the lease has expired, because Python's tables lack the loan's entries.
+    pub fn find_transactional(&self, id: LoanId, producer_id: i64) -> Option<Transactional> {
+        self.loans
+            .get(&id)?
+            .producers
+            .find_transactional(producer_id)
+    }
+
     pub fn lend(&mut self, id: LoanId, spec: LoanSpec) {
         self.loans.insert(id, Loan::new(id, spec, self.now_ms));
     }
@@ -160,20 +169,30 @@ impl Shard {
         Some(self.totals.count(loan, change))
     }
 
-    /// Appends a batch that Python has validated. Returns its stored header and last index.
+    /// Returns the loan if it leads, and has room for this batch.
+    pub fn find_appendable(&self, id: LoanId, header: &Header, size: usize) -> Option<&Loan> {
+        require(self.totals.has_room() && !self.has_full_link(id))?;
+        (self.find(id)).filter(|it| it.may_append(header, size, self.now_ms))
+    }
+
+    /// Appends a batch that Python has validated and verified. Returns its stored header and last
+    /// index. If Python has also checked the batch's producer, `checked` is its state before.
     pub fn append(
         &mut self,
         id: LoanId,
         data: BytesMut,
-        is_checked: bool,
+        checked: Option<Producer>,
     ) -> Option<(Header, i64)> {
-        require(self.totals.has_room() && !self.has_full_link(id))?;
-        let header = Header::parse(&data)?;
-        let now_ms = self.now_ms;
+        let (header, now_ms) = (Header::parse(&data)?, self.now_ms);
+        let has_room = self.find_appendable(id, &header, data.len()).is_some();
         self.change(id, |loan| {
-            let is_leader = matches!(loan.spec.role, Role::Leader(_));
-            (is_leader && loan.may_append(&header, data.len(), is_checked, now_ms))
-                .then(|| (loan.append(header, data, now_ms), loan.spec.last_index))
+            require(has_room)?;
+            let producer_id = header.producer_id;
+            match checked.filter(|_| producer_id >= 0 && loan.producers.may_vouch(producer_id)) {
+                Some(state) => loan.producers.vouch(producer_id, state),
+                None => require(loan.producers.allows(&header))?,
+            }
+            Some((loan.append(header, data, now_ms), loan.spec.last_index))
         })?
     }
 

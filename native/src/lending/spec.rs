@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
+use super::producers::Producer;
 use super::summary::{IndexTail, Summary};
-use crate::wire::batch::Sequence;
 use crate::wire::fields::TopicId;
 
 pub type LoanId = u64;
@@ -40,8 +40,8 @@ pub struct Leader {
     pub majority: usize,
     /// Whether at least `min.insync.replicas` replicas are in sync.
     pub takes_acks_all: bool,
-    /// The next sequence number of each producer that the loan may check without Python.
-    pub producers: Vec<Sequence>,
+    /// The producers that the loan may check without Python, with their ids.
+    pub producers: Vec<(i64, Producer)>,
     /// The greatest id of the other producers that Python knows; -1 if there are none.
     pub withheld_producer_id: i64,
     /// The voters that were sent the whole log. Python serves the others.

@@ -7,6 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Outputs;
 use super::backlogs::Backlog;
+use super::producers::Producer;
 use super::running_writes::EndedWrite;
 use super::shard::{Shard, Totals};
 use super::spec::{
@@ -66,7 +67,13 @@ pub fn lead() -> Role {
         start_offset: 0,
         majority: 2,
         takes_acks_all: true,
-        producers: vec![VOUCHED],
+        producers: vec![(
+            VOUCHED.producer_id,
+            Producer {
+                next: Some(VOUCHED),
+                transactional: None,
+            },
+        )],
         withheld_producer_id: WITHHELD_ID,
         followers: LINKS.map(follower).into(),
     })
@@ -147,7 +154,7 @@ impl Lent {
 
     fn append(&mut self, producer_id: i64, sequence: i32) -> bool {
         let batch = make_batch(producer_id, sequence);
-        self.0.append(LOAN, batch, false).is_some()
+        self.0.append(LOAN, batch, None).is_some()
     }
 
     fn end_turn(&mut self) -> Recorded {
@@ -345,7 +352,7 @@ fn python_gets_a_waiting_request_before_its_timeout() {
 fn a_leader_waits_longer_for_a_disk_that_ends_other_writes() {
     let mut lent = Lent::new(lead());
     lent.add(2, lead());
-    assert!(lent.0.append(2, make_batch(-1, -1), false).is_some());
+    assert!(lent.0.append(2, make_batch(-1, -1), None).is_some());
     assert!(lent.append(-1, -1));
     lent.end_turn();
     LINKS.into_iter().for_each(|link| lent.acknowledge(link));
@@ -431,7 +438,7 @@ fn after_the_lease_a_loan_does_nothing_and_stops_only_if_it_had_an_input() {
     let reports = lent.run_round(LEASE_MS, 0);
     let ended: Vec<_> = reports.iter().map(|it| (it.loan, it.end_reason)).collect();
     assert_eq!(ended, [(LOAN, Some(EndReason::Stopped))]);
-    assert!(lent.0.append(2, make_batch(-1, -1), false).is_some());
+    assert!(lent.0.append(2, make_batch(-1, -1), None).is_some());
 }
 
 #[test]

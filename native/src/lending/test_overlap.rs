@@ -33,7 +33,7 @@ impl Lent {
     /// Appends batches, and returns the write that begins.
     fn append(&mut self, batches: usize) -> Option<Write> {
         for _ in 0..batches {
-            self.0.append(LOAN, make_batch(-1, -1), false).unwrap();
+            self.0.append(LOAN, make_batch(-1, -1), None).unwrap();
         }
         let mut outputs = Recorded::default();
         self.0.end_turn(&mut outputs);

@@ -10,8 +10,10 @@ use pyo3::prelude::*;
 
 use super::Contiguous;
 use super::results::{EndedWrite, Recalled, Report, Waiter};
+use super::transactions::{PermitValue, Question, TransactionState, VouchedProducer};
 use super::values::{read_append, read_leader_hint, read_reply, read_spec};
 use crate::lending::loan::Loan;
+use crate::lending::markers::{Failure, Markers};
 use crate::lending::shard::Shard;
 use crate::lending::spec::{self, Follower, LoanId, LoanSpec, SocketId};
 use crate::lending::{self, Outputs};
@@ -24,6 +26,10 @@ pub trait Driver: Send + Sync {
     fn get(&self, py: Python) -> PyResult<&lending::Borrower>;
     fn act(&self, py: Python, input: &dyn Fn(&lending::Borrower, &mut dyn Outputs))
     -> PyResult<()>;
+    /// Has another thread end the due turns, if there is one, which saves Python's time.
+    fn start_turns(&self, py: Python) -> PyResult<()> {
+        self.act(py, &lending::Borrower::end_due_turns)
+    }
     fn lend(&self, py: Python, spec: LoanSpec, handle: i32) -> PyResult<LoanId>;
     fn recall(&self, py: Python, loan: LoanId) -> PyResult<Option<spec::Recalled>>;
 }
@@ -121,10 +127,11 @@ impl Borrower {
         py: Python,
         loan: LoanId,
         batch: PyBuffer<u8>,
-        is_checked: bool,
+        checked: Option<VouchedProducer>,
     ) -> PyResult<Option<Appended>> {
         let batch = BytesMut::from(Contiguous::new(batch)?.as_slice());
-        let placed = self.lock_owner(py, loan)?.append(loan, batch, is_checked);
+        let checked = checked.map(|it| it.to_producer());
+        let placed = self.lock_owner(py, loan)?.append(loan, batch, checked);
         Ok(placed.map(|(header, last_index)| Appended {
             base_offset: header.base_offset,
             max_timestamp: header.max_timestamp,
@@ -141,6 +148,54 @@ impl Borrower {
         let mut shard = self.lock_owner(py, loan)?;
         let last_index = shard.change(loan, |it| it.producers.release(producer_id));
         Ok(last_index.flatten().unwrap_or(-1))
+    }
+
+    fn find_transaction(
+        &self,
+        py: Python,
+        loan: LoanId,
+        producer_id: i64,
+    ) -> PyResult<Option<TransactionState>> {
+        let shard = self.lock_owner(py, loan)?;
+        Ok(shard.find_transactional(loan, producer_id).map(Into::into))
+    }
+
+    fn take_questions(&self, py: Python) -> PyResult<Vec<Question>> {
+        let questions = self.0.get(py)?.take_questions();
+        Ok(questions.into_iter().map(Into::into).collect())
+    }
+
+    fn permit(&self, py: Python, client: SocketId, permit: PermitValue) -> PyResult<()> {
+        (self.0).act(py, &|it, outputs| {
+            it.permit(client, permit.to_permit(), outputs)
+        })
+    }
+
+    fn append_markers(
+        &self,
+        py: Python,
+        number: u64,
+        loans: Vec<LoanId>,
+        batch: PyBuffer<u8>,
+        raises_epoch: bool,
+        timeout_ms: i64,
+    ) -> PyResult<Vec<usize>> {
+        let (batch, refused) = (Contiguous::new(batch)?, Cell::default());
+        let markers = Markers {
+            number,
+            batch: batch.as_slice(),
+            raises_epoch,
+            timeout_ms,
+        };
+        self.0.act(py, &|borrower, outputs| {
+            refused.set(borrower.append_markers(&markers, &loans, outputs));
+        })?;
+        self.0.start_turns(py)?;
+        Ok(refused.take())
+    }
+
+    fn take_ended_markers(&self, py: Python) -> PyResult<Vec<(u64, Vec<Failure>)>> {
+        Ok(self.0.get(py)?.take_ended_markers())
     }
 
     fn accept_append(

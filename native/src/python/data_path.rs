@@ -45,6 +45,11 @@ impl Driver for Engine {
         Ok(())
     }
 
+    fn start_turns(&self, _: Python) -> PyResult<()> {
+        self.shared.wake_one();
+        Ok(())
+    }
+
     fn lend(&self, _: Python, spec: LoanSpec, handle: i32) -> PyResult<LoanId> {
         Ok(Engine::lend(self, spec, handle)?)
     }

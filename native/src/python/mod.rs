@@ -11,6 +11,7 @@ pub mod ranges;
 mod results;
 pub mod simulation;
 pub mod tls;
+mod transactions;
 mod values;
 
 use pyo3::buffer::PyBuffer;

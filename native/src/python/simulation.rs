@@ -323,7 +323,12 @@ impl Simulation {
         };
         let borrower = self.0.get(grant.py())?;
         let verdict = borrower.produce(client, &request, &mut BytesMut::from(frame), frame.len());
+        lock(&self.0.outputs).wakes_python |= verdict == Verdict::Asked;
         Ok(verdict == Verdict::Taken)
+    }
+
+    fn awaits_permit(&self, client: SocketId) -> bool {
+        self.0.borrower.awaits_permit(client)
     }
 
     fn read(&self, py: Python, loan: LoanId, offset: i64, limit: usize) -> PyResult<Option<Read>> {

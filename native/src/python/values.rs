@@ -7,13 +7,15 @@ use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
 use super::offset_commit::GroupOffsets;
+use super::transactions::VouchedProducer;
 use crate::lending::journal;
 use crate::lending::offset_commit::Committer;
+use crate::lending::producers::Producer;
 use crate::lending::spec::{Follower, Leader, Limits, LoanSpec, Role, Segment};
 use crate::lending::subscription::{Cursor, Session, Source, Subscription};
 use crate::lending::summary::IndexTail;
 use crate::lending::transactions::Aborted;
-use crate::wire::batch::{Rules, Sequence};
+use crate::wire::batch::Rules;
 use crate::wire::fetch::Wanted;
 use crate::wire::fields::TopicName;
 use crate::wire::offset_commit;
@@ -55,7 +57,7 @@ pub fn read_spec(spec: &Object) -> PyResult<(LoanSpec, i32)> {
                 start_offset: get!(log, start_offset),
                 majority: get!(raft, majority),
                 takes_acks_all: get!(spec, takes_acks_all),
-                producers: read_all(get!(producers, vouched), read_sequence)?,
+                producers: read_all(get!(producers, vouched), read_producer)?,
                 withheld_producer_id: get!(producers, withheld_id),
                 followers: followers
                     .map(|(link, end)| Follower::new(link, end.0, end.1))
@@ -106,12 +108,9 @@ pub fn read_journal_file(file: &Object) -> PyResult<(journal::File, i32)> {
     Ok((read, get!(file, handle)))
 }
 
-fn read_sequence(next: &Object) -> PyResult<Sequence> {
-    Ok(Sequence {
-        producer_id: get!(next, producer_id),
-        epoch: get!(next, epoch),
-        number: get!(next, sequence),
-    })
+fn read_producer(producer: &Object) -> PyResult<(i64, Producer)> {
+    let vouched: VouchedProducer = producer.extract()?;
+    Ok((vouched.producer_id, vouched.to_producer()))
 }
 
 fn read_limits(limits: &Object) -> PyResult<Limits> {

@@ -47,8 +47,11 @@ pub struct Header {
     pub kind: Kind,
     /// Whether the batch is the marker of an aborted transaction.
     pub is_abort: bool,
+    /// The coordinator epoch of a marker, and otherwise -1.
+    pub coordinator_epoch: i32,
     /// The producer id, which is negative if the producer is not idempotent.
     pub producer_id: i64,
+    pub producer_epoch: i16,
     /// The first sequence number, or None if the batch has no sequence numbers.
     pub sequence: Option<Sequence>,
     pub count: i64,
@@ -109,6 +112,10 @@ impl Header {
             && count == last_offset_delta + 1
             && max_timestamp >= 0
             && (!is_numbered || (sequence.epoch >= 0 && sequence.number >= 0));
+        let (is_abort, coordinator_epoch) = match is_marker {
+            true => read_marker(fields.0)?,
+            false => (false, -1),
+        };
         is_whole.then_some(Self {
             base_offset,
             leader_epoch,
@@ -117,8 +124,10 @@ impl Header {
             base_timestamp,
             max_timestamp: if is_marker { NO_TIME } else { max_timestamp },
             kind,
-            is_abort: is_marker && read_is_abort(fields.0)?,
+            is_abort,
+            coordinator_epoch,
             producer_id: sequence.producer_id,
+            producer_epoch: sequence.epoch,
             sequence: is_numbered.then_some(sequence),
             count,
         })
@@ -187,11 +196,26 @@ impl Header {
     }
 }
 
-/// Reads the type from the key of a marker's only record.
-fn read_is_abort(record: &[u8]) -> Option<bool> {
+/// Reads a marker's only record: whether it is an abort, and the coordinator epoch.
+fn read_marker(record: &[u8]) -> Option<(bool, i32)> {
     match record {
-        // The size, no attributes or deltas, and a key of four bytes with version 0.
-        [_, 0, 0, 0, 8, 0, 0, 0, kind @ (0 | 1), ..] => Some(*kind == 0),
+        // The size, no attributes or deltas, a key of four bytes with version 0, and the value's
+        // size and version.
+        [
+            _,
+            0,
+            0,
+            0,
+            8,
+            0,
+            0,
+            0,
+            kind @ (0 | 1),
+            12..0x80,
+            _,
+            _,
+            epoch @ ..,
+        ] => Some((*kind == 0, Reader(epoch).read_i32()?)),
         _ => None,
     }
 }

@@ -35,6 +35,7 @@ pub struct Grant {
 /// A request that its grant allows, and whose batches are all valid.
 pub struct Request<'g> {
     call: Call,
+    pub transactional_id: Option<&'g [u8]>,
     pub acks: i16,
     pub timeout_ms: i32,
     /// Each topic, with the number of its batches.
@@ -42,8 +43,21 @@ pub struct Request<'g> {
     pub batches: Vec<Batch>,
 }
 
+impl Request<'_> {
+    pub fn version(&self) -> i16 {
+        self.call.version
+    }
+
+    /// Returns the name of the batch's topic.
+    pub fn find_name(&self, batch: &Batch) -> &[u8] {
+        &self.topics[batch.topic_number].0.name
+    }
+}
+
 pub struct Batch {
     pub topic: TopicId,
+    /// The position of the topic in the request.
+    topic_number: usize,
     pub partition: i32,
     pub header: Header,
     /// The position of the batch in the frame.
@@ -56,6 +70,7 @@ pub fn parse<'g>(frame: &[u8], grant: &'g Grant, wall_ms: i64) -> Option<Request
     require(fields.read_nullable_string()? == grant.transactional_id.as_deref())?;
     let mut request = Request {
         call: fields.call,
+        transactional_id: grant.transactional_id.as_deref(),
         acks: fields.rest.read_i16()?,
         timeout_ms: fields.rest.read_i32()?,
         topics: Vec::new(),
@@ -74,6 +89,7 @@ pub fn parse<'g>(frame: &[u8], grant: &'g Grant, wall_ms: i64) -> Option<Request
             require(!header.is_zstd() || fields.call.version >= ZSTD_SINCE)?;
             request.batches.push(Batch {
                 topic: topic.id,
+                topic_number: request.topics.len() - 1,
                 partition,
                 header,
                 place: at..at + size,

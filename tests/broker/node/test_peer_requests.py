@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -14,7 +15,7 @@ from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.features.proxy.local import LocalPort
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.node import peer_requests
-from quorate_broker.runtime.coordinators import marker_requests
+from quorate_broker.runtime.coordinators import marker_requests, shared_requests
 from quorate_broker.runtime.replicas import forwarded_appends
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster, run_with_topic
@@ -121,16 +122,43 @@ def test_a_transaction_is_ended_on_a_partition_from_any_broker() -> None:
     run_with_topic(2, test, ())
 
 
+def test_concurrent_transactions_share_a_request_and_keep_their_own_errors(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    asked = []
+    serve = peer_requests.PeerRequests.serve
+
+    def count(requests: peer_requests.PeerRequests, method: str, *more: Any) -> Any:
+        asked.append(method)
+        return serve(requests, method, *more)
+
+    async def test(cluster: InProcessCluster) -> None:
+        (other,) = set(BOTH) - {await cluster.leader("t", BOTH)}
+        requests = cluster.nodes[other].context.transactions.marker_requests
+        (group,) = requests.group([("t", 0)])
+        assert not await requests.write(group, TransactionMarker(0, 1, True, 3), 2)
+        monkeypatch.setattr(peer_requests.PeerRequests, "serve", count)
+        markers = [TransactionMarker(number, 1, True, 2) for number in range(40)]
+        fenced, *written = await asyncio.gather(*(requests.write(group, it, 2) for it in markers))
+        assert fenced["t", 0].code is ErrorCode.TRANSACTION_COORDINATOR_FENCED
+        assert not any(written)
+        assert (asked.count(shared_requests.METHOD), asked.count(marker_requests.METHOD)) == (2, 0)
+        cluster.network.cut(1, 2)
+        lost = await asyncio.gather(*(requests.write(group, it, 2) for it in markers[:3]))
+        assert [errors["t", 0].code for errors in lost] == [ErrorCode.NETWORK_EXCEPTION] * 3
+
+    run_with_topic(2, test, ())
+
+
 def test_a_broker_gets_all_markers_of_a_transaction_by_one_request(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     partitions = [("many", index) for index in range(12)]
     asked = []
-    serve = marker_requests.serve
 
     async def count(call: peer_requests.Call) -> bytes:
         asked.append(call.broker.context.me)
-        return await serve(call.broker.context, call.body)
+        return await call.broker.context.transactions.marker_requests.serve(call.body)
 
     monkeypatch.setitem(peer_requests.HANDLERS, marker_requests.METHOD, count)
 

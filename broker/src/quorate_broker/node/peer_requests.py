@@ -22,6 +22,7 @@ from quorate_broker.runtime.coordinators import (
     open_transactions,
     share_reminders,
     share_states,
+    shared_requests,
     transactions,
 )
 from quorate_broker.runtime.feature import Answer, Feature
@@ -101,13 +102,16 @@ HANDLERS: dict[str, Handler] = {
     quorum_recovery.SURVEY: _with_parts(quorum_recovery.serve_survey),
     reassignment_progress.METHOD: _with_parts(reassignment_progress.serve),
     replica_removal.METHOD: _with_parts(replica_removal.serve),
-    marker_requests.METHOD: _with_context(marker_requests.serve),
+    marker_requests.METHOD: lambda call: call.broker.context.transactions.marker_requests.serve(
+        call.body
+    ),
     on_behalf.METHOD: _for_client(_with_context(on_behalf.serve)),
     open_transactions.METHOD: _with_context(open_transactions.serve),
     read_offsets.METHOD: _with_context(read_offsets.serve),
     share_reminders.METHOD: _with_context(share_reminders.serve),
     share_states.METHOD: _with_context(share_states.serve),
-    transactions.METHOD: _with_context(transactions.serve),
+    transactions.METHOD: lambda call: call.broker.context.transactions.serve(call.body),
+    shared_requests.METHOD: lambda call: call.broker.context.transactions.serve_shared(call.body),
     forwarded_appends.METHOD: _for_client(
         lambda call: forwarded_appends.serve(call.broker.context, call.body, call.bulk)
     ),

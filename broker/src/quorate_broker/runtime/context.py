@@ -230,6 +230,16 @@ class NodeContext:
         host = self._coordinators.get((topic_id, index))
         await (host or partition).end_transaction(marker, version)
 
+    def find_plain_leader(self, topic_id: uuid.UUID, index: int) -> Partition | None:
+        """Return a partition that this broker leads, unless a coordinator or a mirror has a say in
+        its markers. The partition's state may lack the native extension's appends."""
+        topic = self.image.topics_by_id.get(topic_id)
+        if topic is None or topic.internal or not topic.is_writable:
+            return None
+        partition = self._parts.replica_manager.peek(topic_id, index)
+        is_plain = partition is not None and partition.is_leader and not partition.state.is_fenced
+        return partition if is_plain else None
+
     # -- groups
 
     async def ensure_internal_topic(self) -> None:

@@ -198,9 +198,9 @@ impl Loan {
 
     // -- appending
 
-    /// Whether the leader can append this batch. `Producers::allows` explains `is_checked`.
-    pub fn may_append(&self, header: &Header, size: usize, is_checked: bool, now_ms: i64) -> bool {
-        self.producers.allows(header, is_checked)
+    /// Whether this is a leader with room for the batch. `producers` decides on its producer.
+    pub fn may_append(&self, header: &Header, size: usize, now_ms: i64) -> bool {
+        matches!(self.spec.role, Role::Leader(_))
             && self.has_room(size as u64, header.max_timestamp, now_ms)
     }
 

@@ -196,6 +196,7 @@ OWN_NAME = {
     "tiered-usage",
     "transfer-leadership",
     "unread-records",
+    "shared-requests",
     "verify-transaction",
 }
 """Brokers ask these in their own name. What a client wants is authorized where it is connected."""

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import dataclasses
-
+import msgspec
 import pytest
 
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
@@ -111,7 +110,7 @@ def at_epoch(bench: TransactionBench, epoch: int) -> ProducerIdAndEpoch:
     """As if the producer had been made so many times."""
     known = bench.state()
     producer = ProducerIdAndEpoch(known.producer.producer_id, epoch)
-    bench.coordinator._transactions["t"] = dataclasses.replace(known, producer=producer)
+    bench.coordinator._transactions["t"] = msgspec.structs.replace(known, producer=producer)
     return producer
 
 

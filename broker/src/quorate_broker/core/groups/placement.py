@@ -7,9 +7,12 @@ one coordinator.
 
 from __future__ import annotations
 
+import functools
+
 TOPIC = "__consumer_offsets"
 
 
+@functools.lru_cache(maxsize=1_024)
 def java_hash(text: str) -> int:
     """`java.lang.String.hashCode`: a signed 32-bit number over UTF-16 code units."""
     value = 0

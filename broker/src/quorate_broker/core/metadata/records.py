@@ -95,6 +95,8 @@ DASHBOARD_SESSIONS = 13
 PURGED_ABORTS = 14
 """The first level at which compaction removes abort markers. An older broker could still list such
 an abort in a Fetch response."""
+SHARED_REQUESTS = 14
+"""The first level at which concurrent transactions share their requests between brokers."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -122,6 +124,7 @@ FEATURES = {
     "dashboard_sessions": DASHBOARD_SESSIONS,
     "hosted_mirrors": HOSTED_MIRRORS,
     "purged_aborts": PURGED_ABORTS,
+    "shared_requests": SHARED_REQUESTS,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 

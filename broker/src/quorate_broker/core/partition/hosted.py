@@ -356,10 +356,9 @@ class Host:
         return loan.id if loan is not None and self._leads() else None
 
     @property
-    def is_replicated_natively(self) -> bool:
-        """Whether the native extension sends this log's records to followers."""
-        loan = self._partition.state.loan
-        return loan is not None and bool(loan.links)
+    def epoch(self) -> int:
+        """The term in which this node last began to load a machine."""
+        return self._epoch
 
     def record_append(self, last_index: int) -> None:
         """Makes the following replies wait until the entry at `last_index` is committed."""

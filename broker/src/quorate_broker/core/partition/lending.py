@@ -14,8 +14,8 @@ producer that Python has already checked. On a follower, it handles the leader's
 request. For any other input, the replica recalls the loan immediately, and then handles the input
 in Python.
 
-Python decides where a transaction begins and ends. It appends the transaction's first batch and
-marker through the extension. Next: `raft.lending`, `log.lending`, `runtime.data_path.data_path`.
+The extension also tracks the transactions of these producers, so Python asks it before it lets a
+transaction begin. Next: `raft.lending`, `log.lending`, `runtime.data_path.data_path`.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from quorate_broker.core.partition import append_times, loan_spec
 from quorate_broker.core.partition.backoff import Backoff
 from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.loan_spec import Offer
+from quorate_broker.core.partition.transaction_table import TransactionalProducer
 from quorate_broker.core.partition.write_caching import WriteCaching
 from quorate_broker.core.raft.core import NEVER_MS, Raft
 from quorate_broker.core.raft.lending import RaftLoan, Reply
@@ -41,7 +42,7 @@ from quorate_broker.core.wire.batch import BatchHeader
 from quorate_broker.shared.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from quorate_native import Appended, Report, Waiter
+    from quorate_native import Appended, Report, TransactionState, Waiter
 
 RECENT_APPEND_MS = 10_000
 """How long after its last append a log still qualifies for a loan. After a recall, most logs are
@@ -85,14 +86,6 @@ class LoanOutputs:
     produced_records: int = 0
 
 
-class Boundary(NamedTuple):
-    """A batch that began or ended a transaction during a loan."""
-
-    epoch: int
-    is_open: bool
-    last_index: int
-
-
 class Advice(NamedTuple):
     """The options of a loan that can change without a recall."""
 
@@ -113,8 +106,6 @@ class Loan:
     since_ms: int
     initial_bytes: int
     """The size of the active segment when the loan began."""
-    boundaries: dict[int, Boundary] = field(default_factory=dict)
-    """The transaction boundaries that the extension has not reported yet, by producer id."""
     advice: Advice = field(default_factory=Advice)
     has_input: bool = False
     """Whether Python has called the extension since the last `end_turn`."""
@@ -261,13 +252,11 @@ class Lender:
         loan = self.loan
         if loan is None:
             return None
-        placed = loan.offer.borrower.append(loan.id, buf, is_checked)
+        checked = loan_spec.vouch(self._derived, header.producer_id) if is_checked else None
+        placed = loan.offer.borrower.append(loan.id, buf, checked)
         loan.has_input = True
         if placed is None and (is_checked or not _may_check(loan, header)):
             self.recall()
-        elif placed is not None and is_checked and header.is_transactional:
-            boundary = Boundary(header.producer_epoch, not header.is_control, placed.last_index)
-            loan.boundaries[header.producer_id] = boundary
         return placed
 
     def take_back_producer(self, producer_id: int) -> None:
@@ -281,12 +270,14 @@ class Lender:
             return
         last_index = loan.offer.borrower.release_producer(loan.id, producer_id)
         self.refresh()
-        if last_index > self._log.last_index or producer_id in loan.boundaries:
+        if last_index > self._log.last_index:
             self.recall()
 
-    def find_boundary(self, producer_id: int) -> Boundary | None:
-        """Returns the producer's transaction boundary that the extension has not reported yet."""
-        return None if self.loan is None else self.loan.boundaries.get(producer_id)
+    def find_transaction(self, producer_id: int) -> TransactionState | TransactionalProducer | None:
+        """Returns a transactional producer's state, including the entries that are not reported."""
+        loan = self.loan
+        lent = None if loan is None else loan.offer.borrower.find_transaction(loan.id, producer_id)
+        return lent or self._derived.transactions.find(producer_id)
 
     def receive(self, sender: Peer, message: Message) -> Message | None:
         """Passes a Raft message to the extension. Returns the message that Python's Raft code still
@@ -370,9 +361,6 @@ class Lender:
         assert loan is not None, "a report requires an active loan"
         if self._log.corrupt is None:
             self._append_entries(loan, report)
-            if loan.boundaries:
-                known, end = loan.boundaries.items(), self._log.last_index
-                loan.boundaries = {key: one for key, one in known if one.last_index > end}
             loan.raft.record_sent(self._log.last_index)
             loan.raft.record_progress(report.progress, report.commit_index)
             loan.raft.record_lag(report.has_lagging_follower)
@@ -472,6 +460,6 @@ def _may_check(loan: Loan, header: BatchHeader) -> bool:
     producer.
     """
     producer_id = header.producer_id
-    if producer_id < 0 or producer_id in loan.boundaries:
+    if producer_id < 0:
         return False
     return not loan.offer.borrower.withhold_unless_known(loan.id, producer_id)

@@ -88,19 +88,21 @@ class Limits(NamedTuple):
     heartbeats. This limit does not apply to a group that uses `raft.shared_heartbeats`."""
 
 
-class NextBatch(NamedTuple):
-    """The epoch and the sequence number that a producer's next batch must have."""
+class VouchedProducer(NamedTuple):
+    """All that the extension needs in order to check a producer's batches and markers."""
 
     producer_id: int
-    epoch: int
-    sequence: int
+    next_batch: tuple[int, int] | None
+    """The epoch and the sequence number with which the producer's last batch is continued."""
+    transaction: tuple[int, int, bool] | None
+    """The `epoch`, `coordinator_epoch` and `is_open` of its `TransactionalProducer`."""
 
 
 class Producers(NamedTuple):
     """The replica's producer state at the start of a loan. `vouched` lists the producers whose
-    sequence numbers the extension may check without Python."""
+    batches and markers the extension may check without Python."""
 
-    vouched: Sequence[NextBatch] = ()
+    vouched: Sequence[VouchedProducer] = ()
     withheld_id: int = -1
     """The highest id of any producer that Python knows but has not listed in `vouched`. The
     extension treats an unlisted producer with a higher id as new."""
@@ -135,21 +137,25 @@ def choose_flush_bytes(caching: WriteCaching | None) -> int | None:
 
 
 def describe_producers(derived: DerivedState, is_leader: bool) -> Producers:
-    """Returns the producer state for a loan.
-
-    `vouched` includes no transactional producer, because Python decides where a transaction begins.
-    """
+    """Returns the producer state for a loan."""
+    open_transactions = derived.transactions.list_open()
     if not is_leader:
-        return Producers(open_transactions=derived.transactions.list_open())
+        return Producers(open_transactions=open_transactions)
     ids, transactional = derived.sequences.list_ids(), derived.transactions.producers
-    withheld, vouched = [*ids[:-MAX_VOUCHED], *transactional], []
-    for producer_id in ids[-MAX_VOUCHED:]:
-        known = derived.sequences.find(producer_id)
-        if known is None or not known.batches or producer_id in transactional:
-            withheld.append(producer_id)
-        else:
-            vouched.append(NextBatch(producer_id, known.epoch, known.next_sequence))
-    return Producers(vouched, max(withheld, default=-1), derived.transactions.list_open())
+    vouched = {one: vouch(derived, one) for one in ids[-MAX_VOUCHED:]}
+    vouched = {number: one for number, one in vouched.items() if one.next_batch is not None}
+    withheld_id = max({*ids, *transactional}.difference(vouched), default=-1)
+    return Producers([*vouched.values()], withheld_id, open_transactions)
+
+
+def vouch(derived: DerivedState, producer_id: int) -> VouchedProducer:
+    """Describes a producer. The replica's tables must contain all of its entries."""
+    numbered, known = derived.sequences.find(producer_id), derived.transactions.find(producer_id)
+    return VouchedProducer(
+        producer_id,
+        (numbered.epoch, numbered.next_sequence) if numbered and numbered.batches else None,
+        None if known is None else (known.epoch, known.coordinator_epoch, known.is_open),
+    )
 
 
 def make_limits(log: LogSettings, raft: RaftSettings, block_bytes: int) -> Limits:

@@ -169,7 +169,8 @@ class Partition(PartitionReads, PartitionControls):
         self.state.check_producer_epoch(producer)
         if self.state.has_begun_transaction(producer):
             return None
-        return self._verifications.begin(producer, self.replica.state.term)
+        coordinator_epoch = self.state.find_coordinator_epoch(producer.producer_id)
+        return self._verifications.begin(producer, self.state.term, coordinator_epoch)
 
     def check_verified(self, producer: ProducerIdAndEpoch) -> None:
         """Raises KafkaError if the leader may not append a transactional batch of the producer."""

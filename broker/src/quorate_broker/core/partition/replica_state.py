@@ -138,16 +138,18 @@ class ReplicaState:
 
     def has_begun_transaction(self, producer: ProducerIdAndEpoch) -> bool:
         """Whether this producer id and epoch have an open transaction on this partition."""
-        boundary = self._lender.find_boundary(producer.producer_id)
-        if boundary is None:
-            return self._derived.transactions.has_begun(producer)
-        return boundary.is_open and boundary.epoch == producer.epoch
+        known = self._lender.find_transaction(producer.producer_id)
+        return known is not None and known.is_open and known.epoch == producer.epoch
 
     def check_producer_epoch(self, producer: ProducerIdAndEpoch) -> None:
         """Raises KafkaError for a producer that was fenced on this partition."""
-        if (boundary := self._lender.find_boundary(producer.producer_id)) is not None:
-            check_epoch(producer.epoch, boundary.epoch)
-        self._derived.transactions.check_epoch(*producer)
+        if (known := self._lender.find_transaction(producer.producer_id)) is not None:
+            check_epoch(producer.epoch, known.epoch)
+
+    def find_coordinator_epoch(self, producer_id: int) -> int:
+        """Returns the coordinator epoch of the producer's last marker, or -1."""
+        known = self._lender.find_transaction(producer_id)
+        return -1 if known is None else known.coordinator_epoch
 
     def describe_producers(self) -> list[ProducerState]:
         """Describes the producers that this replica knows, for admin tools."""

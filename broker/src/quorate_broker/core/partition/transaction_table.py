@@ -20,7 +20,6 @@ from itertools import islice
 from operator import attrgetter
 from typing import NamedTuple
 
-from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire.batch import BatchHeader
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -45,6 +44,10 @@ class TransactionalProducer(NamedTuple):
     """The coordinator epoch of the producer's last marker, or -1 if there was none."""
     last_index: int
     """The last index of the producer's last batch or marker."""
+
+    @property
+    def is_open(self) -> bool:
+        return self.first_offset != NONE_OPEN
 
 
 class AbortedTransaction(NamedTuple):
@@ -163,13 +166,6 @@ class TransactionTable:
         """Raises KafkaError for a producer that was fenced by a marker."""
         if (known := self._producers.get(producer_id)) is not None:
             check_epoch(epoch, known.epoch)
-
-    def has_begun(self, producer: ProducerIdAndEpoch) -> bool:
-        """Whether this producer id and epoch have an open transaction on this partition."""
-        known = self._producers.get(producer.producer_id)
-        return (
-            known is not None and known.first_offset != NONE_OPEN and known.epoch == producer.epoch
-        )
 
     def check(self, header: BatchHeader) -> None:
         """Raises KafkaError unless the producer may write this batch now."""

@@ -7,7 +7,11 @@ leader first asks the coordinator whether the partition is in the producer's ope
 (KIP-890). If a marker ends the transaction before the batch is appended, the coordinator's answer
 no longer counts.
 
-    begin -> coordinator is asked -> `is_confirmed` -> first batch is appended -> marker: end
+A coordinator that was replaced may still confirm a transaction that its successor has ended. The
+successor's marker then has a higher coordinator epoch than the answer, which therefore does not
+count either.
+
+    begin -> coordinator is asked -> `confirm` -> first batch is appended -> marker: end
 """
 
 from __future__ import annotations
@@ -23,6 +27,8 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 MAX_VERIFICATIONS = 20_000
 """The maximum number of verifications per partition. The oldest verifications are dropped, and are
 repeated if they are needed again."""
+ANY_COORDINATOR = (1 << 31) - 1
+"""Stands for the epoch of a coordinator whose leadership a majority has just confirmed."""
 
 
 @dataclass(slots=True, eq=False)
@@ -33,8 +39,15 @@ class Verification:
     term: int
     """The leader epoch of the request. The answer is invalid after a leader change, because another
     leader may have ended the transaction."""
+    coordinator_epoch: int = -1
+    """The coordinator epoch of the producer's last marker on this partition."""
     is_confirmed: bool = False
-    """Set by the caller once the coordinator has confirmed the transaction."""
+
+    def confirm(self, coordinator_epoch: int = ANY_COORDINATOR) -> None:
+        """Records the coordinator's answer. Raises KafkaError if that coordinator was replaced."""
+        if coordinator_epoch < self.coordinator_epoch:
+            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, None)
+        self.is_confirmed = True
 
 
 class Verifications:
@@ -43,7 +56,9 @@ class Verifications:
     def __init__(self) -> None:
         self._by_producer: BoundedMap[int, Verification] = BoundedMap(MAX_VERIFICATIONS)
 
-    def begin(self, producer: ProducerIdAndEpoch, term: int) -> Verification | None:
+    def begin(
+        self, producer: ProducerIdAndEpoch, term: int, coordinator_epoch: int = -1
+    ) -> Verification | None:
         """Returns the verification to request, or None if the producer is already confirmed.
 
         This method can be called again for a confirmed producer, because the producer's next batch
@@ -52,7 +67,7 @@ class Verifications:
         found = self._by_producer.get(producer.producer_id)
         if found is not None and (found.epoch, found.term) == (producer.epoch, term):
             return None if found.is_confirmed else found
-        made = Verification(producer.epoch, term)
+        made = Verification(producer.epoch, term, coordinator_epoch)
         self._by_producer.put_last(producer.producer_id, made)
         return made
 

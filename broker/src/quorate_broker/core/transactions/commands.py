@@ -55,9 +55,14 @@ class VerifyPartitions(TransactionCommand[frozenset[Partition]]):
     transactional_id: str
     producer: ProducerIdAndEpoch
     partitions: frozenset[Partition]
-    may_rewrite: bool = False
-    """Whether the coordinator may write the transaction's record again. The commit of that record
-    confirms the coordinator's leadership, so no round of heartbeats is needed."""
+
+
+@dataclass(frozen=True, slots=True)
+class ListPartitions(TransactionCommand[frozenset[Partition]]):
+    """List the partitions of the producer's open transaction. Fails like `VerifyPartitions`."""
+
+    transactional_id: str
+    producer: ProducerIdAndEpoch
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,10 +14,11 @@ defines the effect of each request.
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter
+
+import msgspec
 
 from quorate_broker.core.raft.state_machine import Outcome
 from quorate_broker.core.transactions import commands, records, rules
@@ -28,8 +29,6 @@ from quorate_broker.core.wire import batch
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _MAX_DELETED_PER_CHECK = 200
-_MAX_REWRITTEN = 128
-"""A record with more partitions than this is too large to be repeated for each verification."""
 
 
 @dataclass(slots=True)
@@ -76,6 +75,8 @@ class Coordinator:
         """The monotonic time at which each open transaction times out."""
         self._due: dict[str, commands.Markers] = {}
         """The markers that `NextMarkers` has not returned yet."""
+        self._written: dict[int, tuple[batch.Record, Transaction]] = {}
+        """The records of the last decision and their contents, by `id`. They need no decoding."""
         self._marker_ticket: int | None = None
         self._abort_check_ms: int | None = None
         self._expiration_check_ms: int | None = None
@@ -96,7 +97,8 @@ class Coordinator:
 
     def replay(self, _: batch.BatchHeader, record: batch.Record, offset: int) -> None:
         """Apply one record of the log."""
-        parsed = records.parse(record)
+        known = self._written.pop(id(record), (record, None))[1]
+        parsed = records.parse(record) if known is None else (known.transactional_id, known)
         if parsed is None:
             return
         transactional_id, value = parsed
@@ -104,7 +106,7 @@ class Coordinator:
             self._transactions.pop(transactional_id, None)
             return
         last_epoch = self._last_epochs.get(transactional_id, NO_EPOCH)
-        self._transactions[transactional_id] = dataclasses.replace(value, last_epoch=last_epoch)
+        self._transactions[transactional_id] = msgspec.structs.replace(value, last_epoch=last_epoch)
 
     def ended(self, producer_id: int, committed: bool) -> None:
         """Does nothing, because the coordinator's own records are never transactional."""
@@ -173,7 +175,11 @@ class Coordinator:
                 self._complete(result, command)
                 return None
             case commands.VerifyPartitions():
-                return self._verify(result, command)
+                known = self._transactions.get(command.transactional_id)
+                return rules.find_missing(known, command.producer, command.partitions)
+            case commands.ListPartitions():
+                known = self._transactions.get(command.transactional_id)
+                return rules.list_partitions(known, command.producer)
             case commands.DescribeTransaction():
                 found = self._transactions.get(command.transactional_id)
                 if found is None:
@@ -225,14 +231,6 @@ class Coordinator:
         if now is not known:
             self._write(result, now)
 
-    def _verify(self, result: _Result, command: commands.VerifyPartitions) -> object:
-        known = self._transactions.get(command.transactional_id)
-        missing = rules.find_missing(known, command.producer, command.partitions)
-        assert known is not None, "`find_missing` rejects an unknown transactional id"
-        if command.may_rewrite and not missing and len(known.partitions) <= _MAX_REWRITTEN:
-            result.records.append(records.to_record(command.transactional_id, known))
-        return missing
-
     def _end(self, result: _Result, command: commands.EndTransaction) -> object:
         known = self._transactions.get(command.transactional_id)
         now = rules.end(known, command, self._new_producer_id, result.wall_ms)
@@ -260,7 +258,9 @@ class Coordinator:
     def _write(self, result: _Result, now: Transaction) -> None:
         """Write the next state of a transactional id, and update its deadline and markers."""
         transactional_id = now.transactional_id
-        result.records.append(records.to_record(transactional_id, now))
+        record = records.to_record(transactional_id, now)
+        result.records.append(record)
+        self._written[id(record)] = record, now
         if now.last_epoch == NO_EPOCH:
             self._last_epochs.pop(transactional_id, None)
         else:

@@ -118,12 +118,18 @@ def add_partitions(
     )
 
 
+def list_partitions(
+    known: Transaction | None, producer: ProducerIdAndEpoch
+) -> frozenset[Partition]:
+    """Returns the partitions of the producer's open transaction."""
+    return _require_transaction(known, producer).partitions
+
+
 def find_missing(
     known: Transaction | None, producer: ProducerIdAndEpoch, partitions: frozenset[Partition]
 ) -> frozenset[Partition]:
     """Returns the partitions that are not in the producer's open transaction."""
-    known = _require_transaction(known, producer)
-    return partitions - known.partitions
+    return partitions - list_partitions(known, producer)
 
 
 def _require_transaction(known: Transaction | None, producer: ProducerIdAndEpoch) -> Transaction:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import dataclasses
-from dataclasses import dataclass
 from typing import Any
+
+import msgspec
 
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.transactions.states import TRANSITIONS, State
@@ -17,8 +17,7 @@ Partition = tuple[str, int]
 """A partition, as (topic name, partition index)."""
 
 
-@dataclass(frozen=True, slots=True)
-class Transaction:
+class Transaction(msgspec.Struct, frozen=True):
     """A record of `__transaction_state`. Times are wall-clock milliseconds."""
 
     transactional_id: str
@@ -43,7 +42,7 @@ class Transaction:
     def follow(self, state: State, **changes: Any) -> Transaction:
         """The transaction in its next state."""
         assert state in TRANSITIONS[self.state], f"{self.state.title} -> {state.title}"
-        return dataclasses.replace(self, state=state, **changes)
+        return msgspec.structs.replace(self, state=state, **changes)
 
     @property
     def is_exhausted(self) -> bool:

@@ -263,7 +263,7 @@ class PartitionView(Protocol):
         """Start checking that the producer has added this partition to its transaction.
 
         The check precedes the transaction's first batch. The caller asks the transaction
-        coordinator, and then sets `is_confirmed` on the result. Returns None if the transaction is
+        coordinator, and then calls `confirm` on the result. Returns None if the transaction is
         already open in this partition. Raises KafkaError NOT_LEADER_OR_FOLLOWER,
         INVALID_PRODUCER_EPOCH.
         """
@@ -403,12 +403,13 @@ class Transactions(Protocol):
         producer: ProducerIdAndEpoch,
         partitions: frozenset[tuple[str, int]],
         adds: bool,
-    ) -> None:
+    ) -> int:
         """Make sure that the partitions are in the producer's open transaction (KIP-890).
 
         With `adds`, missing partitions are added to the transaction. The coordinator may be on any
         broker. Raises KafkaError: INVALID_TXN_STATE if a partition is not in the transaction, an
-        error about the producer, or a retriable error of the coordinator.
+        error about the producer, or a retriable error of the coordinator. Returns the coordinator's
+        epoch, for `Verification.confirm`.
         """
         ...
 

@@ -8,10 +8,11 @@ implements the checks.
 
 from __future__ import annotations
 
+import functools
 import uuid
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import NamedTuple, Protocol
 
 import msgspec
 
@@ -20,6 +21,7 @@ from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.kafka.transactions.context import TransactionContext
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.coordinators.shared_requests import SharedRequests
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -29,6 +31,20 @@ MAX_PARTITIONS = 500
 """The maximum number of partitions in one request. A full request is about 25 KB."""
 
 Errors = Mapping[Partition, KafkaError]
+Place = tuple[uuid.UUID, int]
+Results = dict[Place, KafkaError]
+"""The error of each partition whose marker may be missing."""
+Write = Callable[[Sequence[Place]], Awaitable[Results]]
+
+
+class Lending(Protocol):
+    """The native data path; implemented by `data_path.transaction_lending`."""
+
+    async def write_markers(
+        self, places: Sequence[Place], marker: TransactionMarker, version: int, write_other: Write
+    ) -> Results:
+        """Write the marker to all lent logs at once, and call `write_other` for the rest."""
+        ...
 
 
 class MarkerGroup(NamedTuple):
@@ -42,7 +58,7 @@ class MarkerGroup(NamedTuple):
 class EndTransaction(msgspec.Struct, frozen=True):
     """A request to write markers to partitions that the receiver leads."""
 
-    partitions: tuple[tuple[str, int], ...]
+    partitions: Sequence[Place]
     """The topic id and index of each partition."""
     producer_id: int
     producer_epoch: int
@@ -61,47 +77,17 @@ class _Refusal(msgspec.Struct, frozen=True, array_like=True):
     message: str | None
 
 
-async def serve(context: TransactionContext, body: bytes) -> bytes:
-    """Write the requested markers on this broker, and return the partitions that failed."""
-    asked = msgspec.msgpack.decode(body, type=EndTransaction)
-    marker = TransactionMarker(
-        asked.producer_id, asked.producer_epoch, asked.committed, asked.coordinator_epoch
-    )
-    places = [(uuid.UUID(topic_id), index) for topic_id, index in asked.partitions]
-    errors = await _write_here(context, places, marker, asked.version)
-    return msgspec.msgpack.encode(
-        [
-            _Refusal(position, error.code, error.message)
-            for position, error in enumerate(errors)
-            if error is not None
-        ]
-    )
-
-
-async def _write_here(
-    context: TransactionContext,
-    places: Iterable[tuple[uuid.UUID, int]],
-    marker: TransactionMarker,
-    version: int,
-) -> list[KafkaError | None]:
-    """Write the markers. Returns an error for each partition, or None where the write succeeded."""
-
-    async def write(topic_id: uuid.UUID, index: int) -> KafkaError | None:
-        try:
-            await context.end_transaction(topic_id, index, marker, version)
-        except KafkaError as error:
-            return error
-        return None
-
-    return await pacing.gather(lambda place: write(*place), places)
+_decoder = msgspec.msgpack.Decoder(EndTransaction)
+_refusals_decoder = msgspec.msgpack.Decoder(list[_Refusal])
 
 
 class MarkerRequests:
-    """Sends marker requests for the transaction coordinators."""
+    """Sends the marker requests of this broker's coordinators, and serves those of others."""
 
     def __init__(self, parts: BrokerComponents, context: TransactionContext) -> None:
-        self._parts = parts
+        self._requests = SharedRequests(parts, METHOD, TIMEOUT_MS)
         self._context = context
+        self.lending: Lending | None = None
 
     def group(self, partitions: Iterable[Partition]) -> list[MarkerGroup]:
         """Group the partitions by their current leader, into requests of limited size."""
@@ -125,7 +111,7 @@ class MarkerRequests:
         may be temporary.
         """
         errors: dict[Partition, KafkaError] = {}
-        places: dict[Partition, tuple[uuid.UUID, int]] = {}
+        places: dict[Place, Partition] = {}
         for partition in group.partitions:
             topic_id = self._find_topic(partition)
             if topic_id is None:
@@ -133,14 +119,10 @@ class MarkerRequests:
             elif group.leader_id == -1:
                 errors[partition] = KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
             else:
-                places[partition] = topic_id, partition[1]
+                places[topic_id, partition[1]] = partition
         if places:
-            found = await self._write_at(group.leader_id, list(places.values()), marker, version)
-            errors |= {
-                partition: error
-                for partition, error in zip(places, found, strict=True)
-                if error is not None
-            }
+            found = await self._write_at(group.leader_id, list(places), marker, version)
+            errors |= {places[place]: error for place, error in found.items()}
         return errors
 
     def _find_topic(self, partition: Partition) -> uuid.UUID | None:
@@ -150,24 +132,60 @@ class MarkerRequests:
         return None if topic is None or not 0 <= index < len(topic.partitions) else topic.id
 
     async def _write_at(
-        self,
-        leader_id: int,
-        places: Sequence[tuple[uuid.UUID, int]],
-        marker: TransactionMarker,
-        version: int,
-    ) -> list[KafkaError | None]:
+        self, leader_id: int, places: Sequence[Place], marker: TransactionMarker, version: int
+    ) -> Results:
         if leader_id == self._context.me:
-            return await _write_here(self._context, places, marker, version)
-        named = tuple((str(topic_id), index) for topic_id, index in places)
-        body = msgspec.msgpack.encode(EndTransaction(named, *marker, version))
-        errors: list[KafkaError | None] = [None] * len(places)
+            return await self._write_here(places, marker, version)
+        body = msgspec.msgpack.encode(EndTransaction(places, *marker, version))
         try:
-            answer = await self._parts.peers.request(leader_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-            for refusal in msgspec.msgpack.decode(answer, type=list[_Refusal]):
-                code = ErrorCode(refusal.code)
-                errors[refusal.position] = KafkaError(code, refusal.message)
+            answer = await self._requests.request(leader_id, body)
         except KafkaError as error:
-            return [error] * len(places)
+            return dict.fromkeys(places, error)
         except (PeerLost, TimeoutError) as error:
-            return [KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error))] * len(places)
+            return dict.fromkeys(places, KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)))
+        return {
+            places[refusal.position]: KafkaError(ErrorCode(refusal.code), refusal.message)
+            for refusal in _refusals_decoder.decode(answer)
+        }
+
+    # -- on the partitions' leader
+
+    async def serve(self, body: bytes) -> bytes:
+        """Write the requested markers on this broker, and return the partitions that failed."""
+        asked = _decoder.decode(body)
+        marker = TransactionMarker(
+            asked.producer_id, asked.producer_epoch, asked.committed, asked.coordinator_epoch
+        )
+        errors = await self._write_here(asked.partitions, marker, asked.version)
+        return msgspec.msgpack.encode(
+            [
+                _Refusal(position, error.code, error.message)
+                for position, place in enumerate(asked.partitions if errors else ())
+                if (error := errors.get(place)) is not None
+            ]
+        )
+
+    def _write_here(
+        self, places: Sequence[Place], marker: TransactionMarker, version: int
+    ) -> Awaitable[Results]:
+        write_each = functools.partial(self._write_each, marker, version)
+        if self.lending is None:
+            return write_each(places)
+        return self.lending.write_markers(places, marker, version, write_each)
+
+    async def _write_each(
+        self, marker: TransactionMarker, version: int, places: Sequence[Place]
+    ) -> Results:
+        errors: Results = {}
+
+        async def write(place: Place) -> None:
+            try:
+                await self._context.end_transaction(*place, marker, version)
+            except KafkaError as error:
+                errors[place] = error
+
+        if len(places) == 1:  # usually the group's offsets, which then need no task
+            await write(places[0])
+        elif places:
+            await pacing.gather(write, places)
         return errors

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Iterable
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from quorate_broker.core.partition.hosted import Host
 from quorate_broker.core.transactions import commands
@@ -47,6 +47,14 @@ class Requests(Protocol):
     ) -> Errors: ...
 
 
+class _Ending(NamedTuple):
+    """A transaction whose markers are being written."""
+
+    due: commands.Markers
+    marker: TransactionMarker
+    tasks: asyncio.TaskGroup
+
+
 class _Replaced(Exception):
     """The coordinator is not active any more."""
 
@@ -64,12 +72,14 @@ class MarkerWriter:
         self._slots = asyncio.Semaphore(MAX_CONCURRENT)
         self._ending: dict[str, asyncio.Event] = {}
 
-    async def wait_for(self, transactional_id: str) -> None:
-        """Wait until the markers of this id's transaction are written, or `MAX_WAIT_S` is over."""
+    async def wait_for(self, transactional_id: str) -> bool:
+        """Wait until the markers of this id's transaction are written. Returns False if they are
+        still missing after `MAX_WAIT_S`."""
         if (ended := self._ending.get(transactional_id)) is not None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(MAX_WAIT_S):
                     await ended.wait()
+        return transactional_id not in self._ending
 
     async def run(self) -> None:
         try:
@@ -97,36 +107,37 @@ class MarkerWriter:
         ended = self._ending[due.transactional_id] = asyncio.Event()
         try:
             async with asyncio.TaskGroup() as tasks:
-                for group in self._requests.group(due.partitions):
-                    tasks.create_task(self._end_on(group, marker, due))
+                ending = _Ending(due, marker, tasks)
+                await self._end_on(self._split(due.partitions, ending), ending)
             # If this record is lost, the next coordinator writes the markers again.
             self._host.notify(commands.MarkersWritten(due.transactional_id, due.producer))
         finally:
             self._ending.pop(due.transactional_id, None)
             ended.set()
 
-    async def _end_on(
-        self, group: MarkerGroup, marker: TransactionMarker, due: commands.Markers
-    ) -> None:
+    async def _end_on(self, group: MarkerGroup, ending: _Ending) -> None:
         """Retry until all partitions have their markers, even if their leaders change."""
-        delay_s = RETRY_S
+        delay_s, due = RETRY_S, ending.due
         report_ms = self._parts.clock.monotonic_ms() + REPORT_MS
-        async with asyncio.TaskGroup() as tasks:
-            while True:
-                async with self._slots:
-                    errors = await self._requests.write(group, marker, due.version)
-                left = await self._find_unfinished(errors)
-                if not left:
-                    return
-                if self._parts.clock.monotonic_ms() >= report_ms:
-                    report_ms = self._parts.clock.monotonic_ms() + REPORT_MS
-                    for partition, error in left.items():
-                        self._report(*partition, due.transactional_id, error)
-                await asyncio.sleep(delay_s)
-                delay_s = min(2 * delay_s, MAX_RETRY_S)
-                group, *others = self._requests.group(left)
-                for other in others:
-                    tasks.create_task(self._end_on(other, marker, due))
+        while True:
+            async with self._slots:
+                errors = await self._requests.write(group, ending.marker, due.version)
+            if not (errors and (left := await self._find_unfinished(errors))):
+                return
+            if self._parts.clock.monotonic_ms() >= report_ms:
+                report_ms = self._parts.clock.monotonic_ms() + REPORT_MS
+                for partition, error in left.items():
+                    self._report(*partition, due.transactional_id, error)
+            await asyncio.sleep(delay_s)
+            delay_s = min(2 * delay_s, MAX_RETRY_S)
+            group = self._split(left, ending)
+
+    def _split(self, partitions: Iterable[Partition], ending: _Ending) -> MarkerGroup:
+        """Return the first leader's partitions, and start a task for each other leader."""
+        group, *others = self._requests.group(partitions)
+        for other in others:
+            ending.tasks.create_task(self._end_on(other, ending))
+        return group
 
     async def _find_unfinished(self, errors: Errors) -> Errors:
         """Return the errors, except for partitions that no longer need a marker."""

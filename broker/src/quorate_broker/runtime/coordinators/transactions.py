@@ -6,16 +6,18 @@ markers to a transaction's partitions when the transaction ends.
 
 A partition's leader calls `verify` before it accepts the first batch of a transaction. `verify`
 asks the coordinator, which may be on another broker, whether the partition belongs to the
-transaction. Read next: `transaction_markers`.
+transaction. The coordinator answers from its committed records, without confirming that it still
+leads. Its answer names its epoch instead, which the partition compares with that of its last marker
+(`partition.verifications`). Read next: `transaction_markers`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import dataclasses
+import contextlib
 import uuid
-from collections.abc import Callable, Iterable
-from typing import NamedTuple, TypeVar, cast
+from collections.abc import Callable, Coroutine, Iterable
+from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 
@@ -27,18 +29,20 @@ from quorate_broker.core.metadata.records import KAFKA_API
 from quorate_broker.core.metadata.state_machine import require
 from quorate_broker.core.partition.hosted import Host, submit_to_all
 from quorate_broker.core.partition.partition import Partition
+from quorate_broker.core.partition.verifications import ANY_COORDINATOR
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch, StateMachine
 from quorate_broker.core.transactions import commands, rules
 from quorate_broker.core.transactions.coordinator import Coordinator
 from quorate_broker.core.transactions.records import TOPIC
 from quorate_broker.core.transactions.states import State
 from quorate_broker.interfaces.admin.view import TransactionReport
-from quorate_broker.interfaces.kafka.context import Transactions
-from quorate_broker.interfaces.kafka.transactions.context import TransactionContext
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.coordinators import shared_requests
 from quorate_broker.runtime.coordinators.commit_hold import CommitHold
-from quorate_broker.runtime.coordinators.transaction_markers import MarkerWriter, Requests
+from quorate_broker.runtime.coordinators.marker_requests import METHOD as MARKER_METHOD
+from quorate_broker.runtime.coordinators.marker_requests import MarkerRequests
+from quorate_broker.runtime.coordinators.transaction_markers import MarkerWriter
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.runtime.settings.component_settings import transactions
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -47,17 +51,33 @@ R = TypeVar("R")
 
 METHOD = "verify-transaction"
 _VERIFY_TIMEOUT_MS = 5_000
+MAX_LISTED = 1_000
+"""A confirmation lists the partitions of a transaction only if there are no more than this."""
 
 
 class VerifyTransaction(msgspec.Struct, frozen=True):
-    """Asks the coordinator whether partitions belong to a transaction. If they do, the response is
-    empty."""
+    """Asks the coordinator whether partitions belong to a transaction."""
 
     transactional_id: str
     producer_id: int
     producer_epoch: int
     partitions: tuple[tuple[str, int], ...]
     adds: bool = False
+    compares_epochs: bool = False
+    """Whether the sender reads the `Confirmation`. Version 0.5 neither reads nor sends one, so its
+    verifications need a coordinator that has confirmed its leadership."""
+
+
+class Confirmation(msgspec.Struct, frozen=True, array_like=True):
+    """The coordinator's answer that the partitions belong to the open transaction."""
+
+    coordinator_epoch: int
+    partitions: tuple[tuple[str, int], ...] = ()
+    """All partitions of the transaction, or none."""
+
+
+_asked_decoder = msgspec.msgpack.Decoder(VerifyTransaction)
+_confirmation_decoder = msgspec.msgpack.Decoder(Confirmation)
 
 
 class _Started(NamedTuple):
@@ -71,15 +91,17 @@ class TransactionCoordinators:
     """Hosts a broker's transaction coordinators (`kafka.context.Transactions`). `run` is the
     background task that writes their markers."""
 
-    def __init__(self, parts: BrokerComponents, marker_requests: Requests) -> None:
+    def __init__(self, parts: BrokerComponents, marker_requests: MarkerRequests) -> None:
         self._parts = parts
         self.marker_requests = marker_requests
+        self._verifications = shared_requests.SharedRequests(parts, METHOD, _VERIFY_TIMEOUT_MS)
         self._hosts: dict[tuple[uuid.UUID, int], Host] = {}
         self._writers: dict[Host, MarkerWriter] = {}
         self._producer_ids: list[int] = []
         """Producer ids fetched in advance, because coordinators cannot wait while they handle a
         command."""
         self._started: asyncio.Queue[_Started] = asyncio.Queue()
+        self._tasks: asyncio.TaskGroup | None = None
         self._timed_out = 0
         self.hold: CommitHold | None = None
 
@@ -142,6 +164,7 @@ class TransactionCoordinators:
         """Run a marker writer for each coordinator that becomes active on this broker."""
         writers: dict[tuple[uuid.UUID, int], asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
+            self._tasks = tasks
             while True:
                 key, epoch = await self._started.get()
                 if key in writers:
@@ -151,6 +174,18 @@ class TransactionCoordinators:
                     writer = MarkerWriter(self._parts, self._hosts[key], epoch, requests)
                     self._writers[self._hosts[key]] = writer
                     writers[key] = tasks.create_task(writer.run())
+
+    def start(self, work: Callable[[R], Coroutine[Any, Any, None]], argument: R) -> bool:
+        """Run `work` in a task that ends with `run`. Returns False if `run` is not running."""
+        if self._tasks is None:
+            return False
+        coroutine = work(argument)
+        try:
+            self._tasks.create_task(coroutine)
+        except RuntimeError:
+            coroutine.close()
+            return False
+        return True
 
     def report(self) -> TransactionReport:
         """Return the transaction metrics of this broker."""
@@ -194,25 +229,24 @@ class TransactionCoordinators:
         is still the leader. Even read-only commands need this check, because a new coordinator may
         have ended the transaction in the meantime.
         """
-        host = self._hosts.get(self._key(transactional_id))
-        if host is None:
-            raise KafkaError(ErrorCode.NOT_COORDINATOR, None)
+        host = self._find_host(transactional_id)
         try:
-            return await self._submit(host, command)
+            return await self._submit(host, transactional_id, command)
         except KafkaError as error:
             if self._producer_ids or error.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
                 raise
         new_id = await self._parts.controller.new_producer_id(self._parts.peers)
         self._producer_ids.append(new_id)
-        return await self._submit(host, command)
+        return await self._submit(host, transactional_id, command)
 
-    async def _submit(self, host: Host, command: commands.TransactionCommand[R]) -> R:
-        if isinstance(command, commands.AddPartitions) and host in self._writers:
-            # Without this wait, the producer would get CONCURRENT_TRANSACTIONS, and would poll.
-            await self._writers[host].wait_for(command.transactional_id)
-        if isinstance(command, commands.VerifyPartitions) and host.is_replicated_natively:
-            rewriting = dataclasses.replace(command, may_rewrite=True)
-            command = cast("commands.TransactionCommand[R]", rewriting)
+    async def _submit(
+        self, host: Host, transactional_id: str, command: commands.TransactionCommand[R]
+    ) -> R:
+        # Without this wait, the producer would get CONCURRENT_TRANSACTIONS, and would poll.
+        writer = self._writers.get(host) if isinstance(command, commands.AddPartitions) else None
+        if writer is not None and not await writer.wait_for(transactional_id):
+            # The producer only retries, so the coordinator's leadership needs no confirmation.
+            raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
         is_commit = isinstance(command, commands.EndTransaction) and command.committed
         while is_commit and self.hold is not None and self.hold.is_intact:
             await self.hold.wait()
@@ -231,6 +265,12 @@ class TransactionCoordinators:
     async def coordinate_all(self, command: commands.TransactionCommand[R]) -> list[R]:
         return await submit_to_all(self._hosts.values(), command, confirmed=True)
 
+    def _find_host(self, transactional_id: str) -> Host:
+        host = self._hosts.get(self._key(transactional_id))
+        if host is None:
+            raise KafkaError(ErrorCode.NOT_COORDINATOR, None)
+        return host
+
     def _key(self, transactional_id: str) -> tuple[uuid.UUID, int]:
         """Return the `__transaction_state` partition for this id. Raises KafkaError."""
         topic = self._parts.controller.image.topics.get(TOPIC)
@@ -246,38 +286,56 @@ class TransactionCoordinators:
         producer: ProducerIdAndEpoch,
         partitions: frozenset[tuple[str, int]],
         adds: bool,
-    ) -> None:
+    ) -> int:
         """See `kafka.context.Transactions`."""
-        asked = VerifyTransaction(transactional_id, *producer, tuple(sorted(partitions)), adds)
-        leader_id = self._parts.leaders.get(group_name(*self._key(transactional_id))).leader_id
+        listed = tuple(sorted(partitions))
+        asked = VerifyTransaction(transactional_id, *producer, listed, adds, compares_epochs=True)
+        return (await self.confirm(asked)).coordinator_epoch
+
+    async def confirm(self, asked: VerifyTransaction) -> Confirmation:
+        """Ask the coordinator, on whichever broker it is. Raises the errors of `verify`."""
+        group = group_name(*self._key(asked.transactional_id))
+        leader_id = self._parts.leaders.get(group).leader_id
         if leader_id == self._parts.settings.node_id:
-            await _verify_here(self, asked)
-            return
+            return await self._confirm_here(asked)
         if leader_id == -1:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, None)
-        body = msgspec.msgpack.encode(asked)
         try:
-            await self._parts.peers.request(leader_id, METHOD, body, timeout_ms=_VERIFY_TIMEOUT_MS)
+            answer = await self._verifications.request(leader_id, msgspec.msgpack.encode(asked))
         except (PeerLost, TimeoutError) as error:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, str(error)) from error
+        return _confirmation_decoder.decode(answer) if answer else Confirmation(ANY_COORDINATOR)
 
+    async def serve(self, body: bytes) -> bytes:
+        """Verify a transaction for another broker. Raises KafkaError, MsgspecError."""
+        return msgspec.msgpack.encode(await self._confirm_here(_asked_decoder.decode(body)))
 
-async def serve(context: TransactionContext, body: bytes) -> bytes:
-    """Verify a transaction for another broker. Raises KafkaError, MsgspecError."""
-    await _verify_here(context.transactions, msgspec.msgpack.decode(body, type=VerifyTransaction))
-    return b""
+    async def serve_shared(self, body: bytes) -> bytes:
+        """Serve the verifications or the markers of several transactions."""
+        handlers = {METHOD: self.serve, MARKER_METHOD: self.marker_requests.serve}
+        return await shared_requests.serve(handlers, body)
 
-
-async def _verify_here(coordinators: Transactions, asked: VerifyTransaction) -> None:
-    transactional_id, partitions = asked.transactional_id, frozenset(asked.partitions)
-    producer = ProducerIdAndEpoch(asked.producer_id, asked.producer_epoch)
-    if asked.adds:
-        version = rules.RAISES_EPOCH
-        adding = commands.AddPartitions(transactional_id, producer, partitions, version)
-        await coordinators.coordinate(transactional_id, adding)
-        return
-    verifying = commands.VerifyPartitions(transactional_id, producer, partitions)
-    if await coordinators.coordinate(transactional_id, verifying):
-        raise KafkaError(
-            ErrorCode.INVALID_TXN_STATE, "the partition is not part of an open transaction"
-        )
+    async def _confirm_here(self, asked: VerifyTransaction) -> Confirmation:
+        transactional_id, partitions = asked.transactional_id, frozenset(asked.partitions)
+        producer = ProducerIdAndEpoch(asked.producer_id, asked.producer_epoch)
+        if asked.adds:
+            version = rules.RAISES_EPOCH
+            adding = commands.AddPartitions(transactional_id, producer, partitions, version)
+            await self.coordinate(transactional_id, adding)
+            return Confirmation(ANY_COORDINATOR)
+        if asked.compares_epochs:
+            host = self._find_host(transactional_id)
+            epoch = host.epoch
+            # A refusal may be fatal for the producer, so it needs a confirmed coordinator.
+            with contextlib.suppress(KafkaError):
+                found = await host.submit(commands.ListPartitions(transactional_id, producer))
+                if partitions <= found:
+                    return Confirmation(
+                        epoch, tuple(sorted(found)) if len(found) <= MAX_LISTED else ()
+                    )
+        verifying = commands.VerifyPartitions(transactional_id, producer, partitions)
+        if await self.coordinate(transactional_id, verifying):
+            raise KafkaError(
+                ErrorCode.INVALID_TXN_STATE, "the partition is not part of an open transaction"
+            )
+        return Confirmation(ANY_COORDINATOR)

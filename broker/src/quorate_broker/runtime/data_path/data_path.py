@@ -47,6 +47,7 @@ from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.data_path.client_lending import ClientLending
 from quorate_broker.runtime.data_path.group_commit import GroupCommit
 from quorate_broker.runtime.data_path.small_writes import SmallWrites
+from quorate_broker.runtime.data_path.transaction_lending import TransactionLending
 from quorate_broker.runtime.environment import NativeEnvironment
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
 from quorate_broker.runtime.replicas.replica_manager import group_name
@@ -122,6 +123,8 @@ class DataPath:
             self._schedule_round,
         )
         self._mesh.backlogs.has_lent_backlog = self._path.has_backlog
+        self._transactions = TransactionLending(context, self._path)
+        context.transactions.marker_requests.lending = self._transactions
         self._links: dict[int, Peer] = {}
         """The broker at the other end of each lent connection between brokers."""
         self._health = parts.replica_manager.health
@@ -365,6 +368,7 @@ class DataPath:
         self._sockets.deliver(received)
         if self._path.take_has_room():
             self._mesh.backlogs.announce_room()
+        self._transactions.take_events()
 
     def _apply(self, reports: list[Report]) -> None:
         """Apply the reports to their replicas. The resulting I/O and failures are handled only

@@ -316,7 +316,7 @@ class NoTransactions:
         producer: ProducerIdAndEpoch,
         partitions: frozenset[tuple[str, int]],
         adds: bool,
-    ) -> None:
+    ) -> int:
         raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
 

@@ -46,6 +46,8 @@ TROUBLES = {
         "start in pure Python",
         "start with a journal",
         "request taken natively",
+        "transaction permitted",
+        "marker written natively",
         "frame taken natively",
         "read natively",
         "file read natively",

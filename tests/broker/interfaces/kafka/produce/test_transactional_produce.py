@@ -43,12 +43,13 @@ class Coordinator(NoTransactions):
         producer: ProducerIdAndEpoch,
         partitions: frozenset[tuple[str, int]],
         adds: bool,
-    ) -> None:
+    ) -> int:
         self.asked.append((transactional_id, producer, partitions, adds))
         if self.held is not None:
             await self.held.wait()
         if self.errors:
             raise KafkaError(self.errors.pop())
+        return 0
 
 
 def sent(sequence: int = 0, producer: ProducerIdAndEpoch = PRODUCER, value: bytes = b"v") -> Any:

@@ -66,11 +66,12 @@ class Coordinators:
         producer: ProducerIdAndEpoch,
         partitions: frozenset[tuple[str, int]],
         adds: bool,
-    ) -> None:
+    ) -> int:
         if adds:
             self.bench.call(AddPartitions(transactional_id, producer, partitions, 2))
         elif self.bench.call(VerifyPartitions(transactional_id, producer, partitions)):
             raise KafkaError(ErrorCode.INVALID_TXN_STATE)
+        return 0
 
 
 class Node(StubNode):

@@ -17,6 +17,7 @@ import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 
 from quorate_broker.core.metadata import records
+from quorate_broker.core.partition.verifications import ANY_COORDINATOR
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire import batch
@@ -32,7 +33,7 @@ from quorate_broker.interfaces.kafka.produce.context import ProduceContext
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
-_ADDS_SINCE_VERSION = 12
+ADDS_SINCE_VERSION = 12
 _ABORTABLE_SINCE_VERSION = 11
 ATTEMPTS, PAUSE_S = 5, 0.02
 """How many times the broker tries to add partitions to a transaction, and the pause between
@@ -61,12 +62,12 @@ def handle(
             ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the request has batches of several producers"
         )
     unverified, refused = _find_unverified(context, call, request)
-    adds = call.version >= _ADDS_SINCE_VERSION
+    adds = call.version >= ADDS_SINCE_VERSION
     if unverified and (adds or context.settings.transaction_partition_verification_enable):
         size = copy_records(request)
         append = _without(refused, context, append)
         return _verify(context, call, request, append, producers.pop(), unverified, size)
-    _confirm(unverified)
+    _confirm(unverified, ANY_COORDINATOR)
     return append({})
 
 
@@ -170,14 +171,12 @@ async def _verify(  # noqa: PLR0913 - takes the request and the results of its c
     size: int,
 ) -> Appended:
     assert request.transactional_id is not None, "`_check_id` rejects a missing transactional id"
-    partitions = frozenset((name, index) for (_, index), (name, _, _) in unverified.items())
     try:
         with context.batch_appender.reserve(size):
-            error = await _ask(context, call, request.transactional_id, producer, partitions)
+            error = await _ask(context, call, request.transactional_id, producer, unverified)
     except KafkaError as refusal:  # too many bytes are waiting; the producer will retry
         error = refusal
     if error is None:
-        _confirm(unverified)
         appended = append({})
     else:
         for _, view, _ in unverified.values():
@@ -186,9 +185,9 @@ async def _verify(  # noqa: PLR0913 - takes the request and the results of its c
     return await appended if isinstance(appended, Coroutine) else appended
 
 
-def _confirm(unverified: Unverified) -> None:
+def _confirm(unverified: Unverified, coordinator_epoch: int) -> None:
     for _, _, verification in unverified.values():
-        verification.is_confirmed = True
+        verification.confirm(coordinator_epoch)
 
 
 async def _ask(
@@ -196,13 +195,15 @@ async def _ask(
     call: Call,
     transactional_id: str,
     producer: ProducerIdAndEpoch,
-    partitions: frozenset[tuple[str, int]],
+    unverified: Unverified,
 ) -> KafkaError | None:
     """Ask the coordinator to verify or add the partitions; return its error, if any."""
-    adds = call.version >= _ADDS_SINCE_VERSION
+    adds = call.version >= ADDS_SINCE_VERSION
+    partitions = frozenset((name, index) for (_, index), (name, _, _) in unverified.items())
     for attempt in range(1, ATTEMPTS + 1):
         try:
-            await context.transactions.verify(transactional_id, producer, partitions, adds)
+            epoch = await context.transactions.verify(transactional_id, producer, partitions, adds)
+            _confirm(unverified, epoch)
         except KafkaError as error:
             is_ending = adds and error.code is ErrorCode.CONCURRENT_TRANSACTIONS
             if not is_ending or attempt == ATTEMPTS:
@@ -222,7 +223,7 @@ def _translate(error: KafkaError, version: int) -> KafkaError:
             return KafkaError(code, "the partition is not in the transaction")
         case ErrorCode.PRODUCER_FENCED:
             return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, error.message)
-        case ErrorCode.CONCURRENT_TRANSACTIONS if version >= _ADDS_SINCE_VERSION:
+        case ErrorCode.CONCURRENT_TRANSACTIONS if version >= ADDS_SINCE_VERSION:
             return error
         case _ if error.code.retriable:
             return KafkaError(

@@ -79,8 +79,10 @@ async def _verify(
     adds = call.version >= _ADDS_SINCE_VERSION
     if adds or context.settings.transaction_partition_verification_enable:
         offsets = frozenset({(name, index)})
-        await context.transactions.verify(request.transactional_id, producer, offsets, adds)
-    verification.is_confirmed = True
+        epoch = await context.transactions.verify(request.transactional_id, producer, offsets, adds)
+        verification.confirm(epoch)
+    else:
+        verification.confirm()
 
 
 def _refuse_late(context: TransactionContext, call: Call, producer: ProducerIdAndEpoch) -> None:

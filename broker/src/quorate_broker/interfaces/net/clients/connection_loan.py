@@ -62,6 +62,16 @@ REQUEST_BYTES = 32 << 10
 """A Produce request counts once for each batch, and once more for every `REQUEST_BYTES` of its
 size. A Fetch request whose offsets have advanced also counts as several requests."""
 MAX_TOPICS, MAX_PARTITIONS = 1_024, 4_096
+_TRANSACTION_APIS = frozenset(
+    {
+        ApiKey.ADD_PARTITIONS_TO_TXN,
+        ApiKey.ADD_OFFSETS_TO_TXN,
+        ApiKey.TXN_OFFSET_COMMIT,
+        ApiKey.END_TXN,
+    }
+)
+"""A producer sends these between the batches of each transaction. A loan that one of them ends has
+still saved Python the first batches, so it does not count as short."""
 
 Offsets = dict[tuple[int, int], int]
 """The fetch offset in a consumer's last request, by topic id and partition index. The id is an
@@ -354,7 +364,10 @@ class ConnectionLoan:
 
     def returned(self, returned: Returned) -> None:
         """Takes the connection back from the data path. Implements `lent_sockets.Owner`."""
-        self._end(returned.requests, returned.session)
+        is_interrupted = self._api_key == ApiKey.PRODUCE and returned.requests > 0
+        is_interrupted &= int.from_bytes(returned.unread[4:6]) in _TRANSACTION_APIS
+        self._end(returned.requests, returned.session, is_interrupted)
+        self._is_due = is_interrupted and self._may_lend_quiet()
         self._waited_ms = returned.idle_ms
         is_refused = returned.unread and self._api_key != ApiKey.OFFSET_COMMIT
         self._requests_before_return = returned.requests if is_refused else None
@@ -371,7 +384,7 @@ class ConnectionLoan:
             self.socket.sockets.close(self.socket)
             self._end(0, None)
 
-    def _end(self, taken: int, session: Session | None) -> None:
+    def _end(self, taken: int, session: Session | None, is_excused: bool = False) -> None:
         assert self._lending is not None, "a loan requires the native data path"
         self._lending.remove(self, session)
         now_ms = self._context.clock.monotonic_ms()
@@ -380,7 +393,9 @@ class ConnectionLoan:
             self._commits.end_loan(taken, now_ms)
             return
         is_brief = now_ms - self._lent_ms < SHORT_LOAN_MS <= now_ms - self._moved_ms
-        is_short = is_brief and taken < min(self._needed.value, 4 * LEAST_REQUESTS)
+        is_short = (
+            is_brief and not is_excused and taken < min(self._needed.value, 4 * LEAST_REQUESTS)
+        )
         self._needed.most = (
             MOST_REQUESTS if len(self._offsets) < MANY_PARTITIONS else 4 * LEAST_REQUESTS
         )

@@ -96,6 +96,17 @@ class SimDataPath:
         self.core.revoke(client)
         self.flush()
 
+    def permit(self, client: int, permit: object) -> None:
+        self.cluster.seen["transaction permitted"] += 1
+        self.core.permit(client, permit)
+        self.flush()
+
+    def append_markers(self, number: int, loans: list[int], *marker: Any) -> list[int]:
+        refused = self.core.append_markers(number, loans, *marker)
+        self.cluster.seen["marker written natively"] += len(loans) - len(refused)
+        self.flush()
+        return refused
+
     def end_turn(self) -> None:
         self.core.end_turn()
         self.flush()

@@ -224,7 +224,7 @@ class NativeSockets:
             if not client.is_waiting:
                 client.request_ms = self._clock.monotonic_ms()
             if not self._handle(client, frame):
-                return False
+                return self._core.awaits_permit(client.id)
             if client.is_waiting:
                 return client.unread == frame
             client.unread = client.unread[len(frame) :]

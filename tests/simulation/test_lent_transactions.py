@@ -1,0 +1,18 @@
+"""The native extension's first batches and markers, and that each of their rules is needed."""
+
+import pytest
+
+from quorate_testkit.broker.simulation.checkers import ViolationError
+from quorate_testkit.broker.simulation.whole import lent_transactions
+
+
+def test_no_batch_begins_a_transaction_that_would_get_no_marker():
+    seen = lent_transactions.ScriptedTransactions(0).run().seen
+    assert min(seen["transaction permitted"], seen["marker written natively"]) > 10
+
+
+@pytest.mark.parametrize("mutate", lent_transactions.MUTATIONS, ids=lambda mutate: mutate.__name__)
+def test_a_removed_rule_of_lent_transactions_is_caught(mutate, monkeypatch):
+    mutate(monkeypatch)
+    with pytest.raises(ViolationError, match=lent_transactions.MUTATIONS[mutate]):
+        lent_transactions.ScriptedTransactions(0).run()
