@@ -1,0 +1,92 @@
+"""Measures what transactions cost the brokers. The results are printed as tables.
+
+    exactly_once.py loops [--base REV] [--secured] [--client NAME]
+                    the event loops' time for transactions of 1 and 12 partitions, with offsets,
+                    in the working tree and in REV, which by default is the last release
+    exactly_once.py streams [--system NAME] [--warm-up N] [--no-kills]
+                    the brokers' CPU time for a Kafka Streams application with `exactly_once_v2`,
+                    beside Kafka; then each broker is killed, and all counts must be exact
+
+`loops` takes about 3 minutes, and `streams` about 12, of which Kafka's warm-up takes 7.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import pathlib
+import signal
+import sys
+import tempfile
+from collections.abc import Sequence
+
+import compare
+from comparison import cases, systems
+from comparison.exactly_once import clients, event_loops, streams
+from quorate_testbed import debian
+from quorate_testkit.broker import repository
+
+QUORATE_WARM_UP_S = 10
+
+
+def options(arguments: Sequence[str] | None) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    kinds = parser.add_subparsers(required=True)
+    loops = kinds.add_parser("loops")
+    loops.set_defaults(measure=measure_loops)
+    loops.add_argument("--base", metavar="REV", default=repository.RELEASED)
+    loops.add_argument("--secured", action="store_true", help="with TLS, SCRAM and ACLs")
+    loops.add_argument("--client", choices=cases.FULL.clients, help="this one alone")
+    loops.add_argument("--producers", type=int, default=30)
+    loops.add_argument("--seconds", type=float, default=10, help="of each measurement")
+    stream = kinds.add_parser("streams")
+    stream.set_defaults(measure=measure_streams)
+    stream.add_argument("--system", choices=(compare.QUORATE, compare.KAFKA), help="this one alone")
+    stream.add_argument("--threads", type=int, default=4)
+    stream.add_argument("--rate", type=int, default=1_000, help="records per second")
+    stream.add_argument("--warm-up", type=float, default=cases.FULL.first_warm_up_s, help="Kafka's")
+    stream.add_argument("--seconds", type=float, default=20, help="of the measurement")
+    stream.add_argument("--no-kills", action="store_true")
+    return parser.parse_args(arguments)
+
+
+def measure_loops(chosen: argparse.Namespace, folder: pathlib.Path) -> None:
+    names = [chosen.client] if chosen.client else cases.FULL.clients
+    plan = event_loops.Plan(names, chosen.secured, chosen.producers, chosen.seconds)
+    sources = systems.HERE, compare.prepare_commit(chosen.base, folder / "source")
+    with contextlib.ExitStack() as stack:
+        programs = {name: stack.enter_context(clients.start(name, folder)) for name in names}
+        head, base = (
+            event_loops.measure(source, programs, plan, folder / name)
+            for name, source in zip(("head", "base"), sources, strict=True)
+        )
+    print(*event_loops.list_rows(head, base, plan), sep="\n")
+
+
+def measure_streams(chosen: argparse.Namespace, folder: pathlib.Path) -> None:
+    rows = [streams.HEAD]
+    for name in [chosen.system] if chosen.system else (compare.QUORATE, compare.KAFKA):
+        is_kafka = name == compare.KAFKA
+        warm_up_s = chosen.warm_up if is_kafka else min(chosen.warm_up, QUORATE_WARM_UP_S)
+        size = chosen.threads, chosen.rate, warm_up_s, chosen.seconds
+        (folder / name).mkdir()
+        system = (systems.Kafka if is_kafka else systems.Quorate)(folder / name, 3)
+        window = streams.measure(system, streams.Plan(*size, not chosen.no_kills), folder / name)
+        rows.append(streams.describe(name, window))
+    print(*rows, sep="\n")
+
+
+def main(arguments: Sequence[str] | None = None) -> None:
+    chosen = options(arguments)
+    # Exit normally on SIGTERM, so that the brokers are stopped too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
+    debian.install(debian.JAVA)
+    compare.use_python_of_image()
+    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
+        chosen.measure(chosen, pathlib.Path(folder))
+
+
+if __name__ == "__main__":
+    main()
