@@ -118,7 +118,9 @@ async def delete_topic(admin: Administrator) -> None:
 
 async def _change(admin: Administrator, register: Register, value: object, line: str) -> None:
     register.was_sent(value)
-    if await admin.type(line):
+    # `acls delete` sends nothing if it lists no ACL, so an interrupted creation may still follow.
+    has_no_effect = line.startswith("acls delete") and not admin.site.image.acls
+    if await admin.type(line) and not has_no_effect:
         register.was_acked(value)
 
 
