@@ -151,3 +151,26 @@ def test_retention_deletes_the_cut_files_of_its_segments() -> None:
         assert not has(single, partition, KEY)
 
     run(test)
+
+
+def test_equal_lags_make_few_segments() -> None:
+    async def test(single: SingleNode) -> None:
+        lags = {"min_compaction_lag_ms": "3600000", "max_compaction_lag_ms": "3600000"}
+        _, partition = await single.topic("t", **DEADLINE | lags)
+        for _ in range(30):
+            await produce(partition, (KEY, VALUE), timestamp_ms=now_ms())
+            await virtual_time.advance(1)
+        assert len(partition.replica.log.segments) <= 2
+
+    run(test)
+
+
+def test_the_minimum_lag_is_named_when_it_makes_compaction_overdue() -> None:
+    async def test(single: SingleNode) -> None:
+        _, partition = await single.topic("t", **DEADLINE, min_compaction_lag_ms="1000")
+        await produce(partition, (KEY, VALUE), (KEY, None), timestamp_ms=now_ms() + 3_600_000)
+        await virtual_time.advance(2 * LAG_S)
+        reason = "the records' timestamps are newer than min.compaction.lag.ms allows"
+        assert list(list_overdue(single)) == [(reason, ("t/0",))]
+
+    run(test)

@@ -54,6 +54,8 @@ from quorate_broker.core.log.segments.terms import TermTable
 FOREVER_MS = 2**63 - 1
 MAX_TRANSACTIONS = 200_000
 """A cleaning ends early when it has this many open and aborted transactions in memory."""
+ROLLS_PER_MIN_LAG = 32
+"""A deadline rolls at most this many segments within `min.compaction.lag.ms`."""
 
 Group = list[tuple[Segment, int]]
 """Adjacent segments, each with its end offset."""
@@ -83,8 +85,10 @@ class CleanerPolicy:
     @property
     def wait_ms(self) -> int:
         """The age at which a dirty record makes its log due. It is half of the time between the two
-        lags, so that the other half is left for the cleaning."""
-        return max(0, self.max_compaction_lag_ms - self.min_compaction_lag_ms) // 2
+        lags, so that the other half is left for the cleaning. A due log rolls a segment, so the
+        wait has a lower limit even if the lags are equal."""
+        between_ms = self.max_compaction_lag_ms - self.min_compaction_lag_ms
+        return max(between_ms // 2, self.min_compaction_lag_ms // ROLLS_PER_MIN_LAG)
 
 
 class _AnySpace:

@@ -13,6 +13,7 @@ from bisect import bisect_right
 from operator import attrgetter
 from typing import NamedTuple
 
+from quorate_broker.core.log.segments.index import NO_TIME
 from quorate_broker.core.log.view import LogView
 
 MAX_MARKS = 32
@@ -27,7 +28,7 @@ class _Mark(NamedTuple):
     wall_ms: int
 
 
-_OFFSET = attrgetter("offset")
+_OFFSET, _BASE_OFFSET = attrgetter("offset"), attrgetter("base_offset")
 
 
 def find_dirty_offset(log: LogView) -> int:
@@ -60,7 +61,10 @@ class WriteTimes:
         """Returns a time before which no record from `offset` on was written."""
         if number := bisect_right(self._marks, offset, key=_OFFSET):
             return self._marks[number - 1].wall_ms
-        segments = log.segments
-        number = bisect_right(segments, offset, key=attrgetter("base_offset"))
-        first_ms = segments[max(0, number - 1)].first_timestamp if segments else UNKNOWN_MS
+        if not (segments := log.segments):
+            return UNKNOWN_MS
+        segment = segments[max(0, bisect_right(segments, offset, key=_BASE_OFFSET) - 1)]
+        first_ms = segment.first_timestamp
+        if segment.opened_ms != NO_TIME:  # the timestamp may have been in the future at that time
+            first_ms = min(first_ms, segment.opened_ms)
         return first_ms if UNKNOWN_MS < first_ms <= self._opened_ms else UNKNOWN_MS

@@ -119,7 +119,7 @@ class CompactionDeadlines(MaintenanceTask):
                 is_old = wall_ms - watched.times.find_ms(log, log.active_offset) > policy.wait_ms
                 self._seal(partition, is_old or log.active_offset < log.clean_to)
             if reason is None and lag_ms > policy.max_compaction_lag_ms:
-                reason = self._explain_delay(partition)
+                reason = self._explain_delay(partition, policy)
         now_ms = self._parts.clock.monotonic_ms()
         if reason is None or watched.late_since_ms is None:
             watched.late_since_ms = None if reason is None else now_ms
@@ -152,8 +152,9 @@ class CompactionDeadlines(MaintenanceTask):
         if segments and replica.log.checkpoint_index < segments[-1].base_index - 1:
             partition.feed(replica.checkpoint, self._parts.clock.monotonic_ms())
 
-    def _explain_delay(self, partition: Partition) -> str:
-        state, sealed_to = partition.state, partition.replica.log.active_offset
+    def _explain_delay(self, partition: Partition, policy: CleanerPolicy) -> str:
+        state, log = partition.state, partition.replica.log
+        sealed_to, min_lag_ms = log.active_offset, policy.min_compaction_lag_ms
         if not self._settings.log_cleaner_enable:
             return "log.cleaner.enable is false"
         if self._is_pinned(partition):
@@ -162,4 +163,7 @@ class CompactionDeadlines(MaintenanceTask):
             return "a transaction is still open"
         if state.high_watermark < sealed_to:
             return "the newest records are not replicated yet"
+        newest_ms = log.newest_ms_around(deadline.find_dirty_offset(log))
+        if min_lag_ms and newest_ms > self._parts.clock.expiry_ms() - min_lag_ms:
+            return "the records' timestamps are newer than min.compaction.lag.ms allows"
         return "compaction is too slow for max.compaction.lag.ms"
