@@ -174,3 +174,22 @@ def test_the_minimum_lag_is_named_when_it_makes_compaction_overdue() -> None:
         assert list(list_overdue(single)) == [(reason, ("t/0",))]
 
     run(test)
+
+
+@pytest.mark.parametrize("start_offset", [1, 2, 3])
+def test_a_log_start_inside_a_segment_does_not_count_as_compaction(start_offset: int) -> None:
+    async def test(single: SingleNode) -> None:
+        _, partition = await single.topic("t", **DEADLINE)
+        await produce(partition, (KEY, VALUE), (KEY, None), timestamp_ms=now_ms())
+        written_ms, report = now_ms(), single.parts.compaction
+        await virtual_time.advance(15)
+        await produce(partition, (b"other", b"stays"), timestamp_ms=now_ms())
+        await partition.move_start(start_offset)
+        await virtual_time.advance(6)
+        is_reported = report.compacted_ms[partition.group] > written_ms
+        assert not (is_reported and has(single, partition, VALUE))
+        await virtual_time.advance(LAG_S - 21)
+        assert not has(single, partition, VALUE)
+        assert report.compacted_ms[partition.group] > written_ms
+
+    run(test)

@@ -32,8 +32,9 @@ _OFFSET, _BASE_OFFSET = attrgetter("offset"), attrgetter("base_offset")
 
 
 def find_dirty_offset(log: LogView) -> int:
-    """Returns the first offset that is not compacted."""
-    return max(log.clean_to, log.start_offset)
+    """Returns the first offset that is not compacted. It can lie before the log start offset,
+    because the first segment still holds those records."""
+    return max(log.clean_to, log.segments[0].base_offset if log.segments else log.start_offset)
 
 
 class WriteTimes:

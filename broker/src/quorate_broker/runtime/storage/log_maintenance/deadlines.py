@@ -106,7 +106,8 @@ class CompactionDeadlines(MaintenanceTask):
         offset = deadline.find_dirty_offset(log)
         since_ms = found.compacted_ms[partition.group] = watched.times.find_ms(log, offset)
         is_dirty = offset < log.next_offset
-        found.dirty_bytes += log.size_between(offset, log.next_offset) if is_dirty else 0
+        if (visible := max(offset, log.start_offset)) < log.next_offset:
+            found.dirty_bytes += log.size_between(visible, log.next_offset)
         reason = self._compactions[topic.internal].find_obstacle(partition)
         if policy.has_deadline:
             found.interval_s = min(found.interval_s, policy.wait_ms / 1000 / CHECKS_PER_WAIT)
