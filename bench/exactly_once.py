@@ -26,7 +26,8 @@ from comparison.exactly_once import clients, event_loops, streams
 from quorate_testbed import debian
 from quorate_testkit.broker import repository
 
-QUORATE_WARM_UP_S = 10
+QUORATE_WARM_UP_S = 30
+"""The application needs this long to assign its tasks, and to count the words that have waited."""
 
 
 def options(arguments: Sequence[str] | None) -> argparse.Namespace:
