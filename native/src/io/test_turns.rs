@@ -26,7 +26,9 @@ fn run_turn(give_input: impl Fn(&mut Shard, LoanId, SocketId)) -> Vec<Bytes> {
     let (handle, peer) = socketpair(family, kind, SocketFlags::CLOEXEC, None).unwrap();
     let (engine, peer) = (Engine::new(1, 1, 1).unwrap(), UnixDatagram::from(peer));
     let stream = make_stream(handle);
-    let link = engine.adopt(stream, Kind::Link, Vec::new()).unwrap();
+    let link = engine
+        .adopt(stream, Kind::Link(Default::default()), Vec::new())
+        .unwrap();
     let mut shard = engine.shared.borrower.lock_owner(0);
     shard.renew(60_000);
     (0..LOGS as u64).for_each(|loan| give_input(&mut shard, loan, link));
@@ -57,7 +59,7 @@ fn the_appends_of_a_turn_leave_in_one_system_call() {
             leader.followers[0].link = link;
         }
         shard.lend(loan, spec);
-        shard.append(loan, make_batch(-1, -1), false).unwrap();
+        shard.append(loan, make_batch(-1, -1), None).unwrap();
     });
     let appends = frames
         .iter()
@@ -85,7 +87,11 @@ fn a_thread_answers_other_brokers_while_it_pauses() {
         .unwrap();
     let engine = Engine::new(1, 1, 1).unwrap();
     let link = engine
-        .adopt(make_stream(handle.into()), Kind::Link, Vec::new())
+        .adopt(
+            make_stream(handle.into()),
+            Kind::Link(Default::default()),
+            Vec::new(),
+        )
         .unwrap();
     let (borrower, spec) = (&engine.shared.borrower, make_spec(Role::Follower(link)));
     borrower.renew(600_000);
