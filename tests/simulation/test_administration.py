@@ -178,12 +178,17 @@ def test_a_decommission_that_cannot_finish_is_not_advised_and_says_why() -> None
 
 
 def test_a_boot_without_the_volume_costs_no_record_and_the_findings_name_retired() -> None:
-    seen = Counter()
-    for seed in 0, 5:
+    seen, wanted = (
+        Counter(),
+        [f"step: {one}" for one in ("move_retired", "reattach_disk", "recover")],
+    )
+    for seed in range(20):
         outcome = perform(machine_tasks.boot_without_volume, (LARGE,) * 3, seed)
         assert outcome.error == ""
         seen += outcome.seen
-    assert all(seen[f"step: {one}"] for one in ("move_retired", "reattach_disk", "recover"))
+        if all(seen[one] for one in wanted):
+            break
+    assert all(seen[one] for one in wanted)
 
 
 def test_a_cluster_that_grew_from_one_broker_outlives_that_seed() -> None:

@@ -140,7 +140,7 @@ def test_a_failed_follower_of_a_quiesced_group_leaves_the_in_sync_set() -> None:
         parts = cluster.replicas("t")
         sick = next(i for i in EVERYONE if i != leader)
         assert sick in parts[leader].replica.state.in_sync
-        parts[sick].fail(OSError(5, "Input/output error"))
+        parts[sick].fail(RuntimeError("a bug, after which the replica is not reopened"))
         await cluster.until(lambda: sick not in parts[leader].replica.state.in_sync)
 
     run(test, "replica.lag.time.max.ms=2000")

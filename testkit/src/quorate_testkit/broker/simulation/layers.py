@@ -235,7 +235,7 @@ ADMINISTRATION = Layer(
     {
         20: ("command interrupted", "command repeated", "key deleted", "transaction aborted"),
         200: [one.__name__ for one in (*administration.SMALL_TASKS, *administration.LARGE_TASKS)],
-        300: ("grown from one broker", "seed removed", "clone reported", "step: move_retired"),
+        300: ("grown from one broker", "seed removed", "clone reported"),
     },
 )
 LAYERS = {

@@ -162,8 +162,9 @@ def _list_connections(server: Server, members: Sequence[Server]) -> list[PeerCon
 def _start_release_0_4(server: Server) -> None:
     """That release rewrites node.json without the newer fields, before it refuses to run."""
     if node := datadir.read_node(server.disk, "/data"):
-        forgotten = {"starts": 0, "start_ids": (), "recorded_start": None, "is_unverified": False}
-        datadir._write_node(server.disk, "/data", dataclasses.replace(node, seal="", **forgotten))
+        node = dataclasses.replace(node, starts=0, start_ids=(), recorded_start=None)
+        node = dataclasses.replace(node, seal="", is_unverified=False)
+        datadir._write_node(server.disk, "/data", node)
 
 
 def _install_previous_release(server: Server) -> None:
