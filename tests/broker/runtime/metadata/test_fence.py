@@ -49,6 +49,15 @@ def test_a_broker_that_follows_a_busy_log_at_a_distance_is_not_outdated() -> Non
     )
 
 
+def test_an_outdated_broker_returns_although_a_busy_log_is_always_a_little_ahead() -> None:
+    broker = Watched()
+    for n in range(30):
+        broker.is_outdated_after(1_000, Report(3, 0), Report(3, n + 1))
+    assert broker.is_outdated_after(100, Report(3, 22), Report(3, 31)), "it is still 8 s behind"
+    for n in range(30, 40):
+        assert not broker.is_outdated_after(500, Report(3, n), Report(3, n + 2))
+
+
 def test_a_commit_that_was_missed_just_before_the_quorum_was_lost_fences_nobody() -> None:
     broker = Watched()
     broker.is_outdated_after(3_000, OLD, NEW)
@@ -131,5 +140,30 @@ def test_without_a_quorum_brokers_keep_serving_unless_a_setting_forbids_it(timeo
             leads = any(one.is_leader for one in cluster.replicas("t").values())
             cluster.stop.set()
         assert (early, late, leads) == (False, bool(timeout_ms), True)
+
+    virtual_time.run(main())
+
+
+def test_a_replication_throttle_does_not_keep_a_returning_broker_fenced() -> None:
+    async def main() -> None:
+        cluster = InProcessCluster(3, "leader.replication.throttled.rate=1")
+        async with asyncio.TaskGroup() as tasks:
+            for node in cluster.nodes.values():
+                tasks.create_task(node.run())
+            await cluster.until(lambda: all(node.serving for node in cluster.nodes.values()))
+            leader = cluster.nodes[1].context.controller_id
+            away, third = sorted(cluster.nodes.keys() - {leader})
+            seen = []
+            for topic in "first", "second":  # the first absence would use up the throttle
+                for other in leader, third:
+                    cluster.network.cut(away, other)
+                await lead(cluster, topic, third)
+                await virtual_time.advance(35)
+                cluster.network.heal()
+                await virtual_time.advance(12)
+                topics = cluster.nodes[away].context.image.topics
+                seen.append((topic in topics, is_fenced(cluster, away)))
+            cluster.stop.set()
+        assert seen == [(True, False)] * 2
 
     virtual_time.run(main())

@@ -1,6 +1,6 @@
 """A token bucket that limits the replication traffic to replicas that are catching up.
 
-One bucket serves all Raft groups that a broker leads. It applies to the entries and snapshots that
+One bucket serves all partitions that a broker leads. It applies to the entries and snapshots that
 are sent to out-of-sync followers. A follower is throttled only while the other, in-sync replicas
 form a majority, so the throttle never delays a commit (`leading.choose_throttle`).
 

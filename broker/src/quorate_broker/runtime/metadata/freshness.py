@@ -17,6 +17,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 MAX_LAG_MS = 10_000
+CAUGHT_UP_MS = 2_000
+"""An outdated broker has caught up when it lacks no older change. A busy log is always ahead."""
 MAX_HOPS = 4
 """How often a report is passed on. Without a limit, brokers would repeat it to each other after the
 cluster has lost its leader."""
@@ -73,8 +75,7 @@ class Freshness:
             self._heard_ms += step_ms
             if not lacking or best.is_ahead_of(lacking[-1][1]):
                 lacking.append((self._heard_ms, best))
-        while self.is_outdated and len(lacking) > 1:
+        while len(lacking) > 1 and self._heard_ms - lacking[1][0] >= MAX_LAG_MS:
             lacking.popleft()
-        self.is_outdated = bool(lacking) and (
-            self.is_outdated or self._heard_ms - lacking[0][0] >= MAX_LAG_MS
-        )
+        limit_ms = CAUGHT_UP_MS if self.is_outdated else MAX_LAG_MS
+        self.is_outdated = bool(lacking) and self._heard_ms - lacking[0][0] >= limit_ms

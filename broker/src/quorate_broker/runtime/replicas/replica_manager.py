@@ -334,11 +334,14 @@ class ReplicaManager:
         parts = self._parts
         opened.cache_budget = parts.cache_budget
         opened.wall_clock = parts.clock.wall_ms
-        member = GroupMember(group, parts.me, parts.throttle, self.health, parts.is_replaced)
-        if group != METADATA_GROUP:
-            contacts = self.scheduler.contacts
+        member = GroupMember(group, parts.me, health=self.health, is_replaced=parts.is_replaced)
+        if group != METADATA_GROUP:  # the metadata never waits behind the partitions
             member = dataclasses.replace(
-                member, contacts=contacts, queues_elections=True, window=self._window
+                member,
+                throttle=parts.throttle,
+                contacts=self.scheduler.contacts,
+                queues_elections=True,
+                window=self._window,
             )
         replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, self._random)
         if group != METADATA_GROUP:
