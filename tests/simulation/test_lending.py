@@ -15,7 +15,7 @@ from quorate_testkit.broker.simulation.lending import LendingProcess
 SEEDS = 170
 PINNED = {
     lending_mutations.leader_lends_before_its_own_term_is_committed: (1,),
-    lending_mutations.no_recall_before_a_vote: (19,),
+    lending_mutations.no_recall_before_a_vote: (79,),
     lending_mutations.no_recall_before_a_campaign: (0, 2),
     lending_mutations.no_recall_before_a_new_term: (5,),
     lending_mutations.no_recall_before_a_truncation: (5, 24),
@@ -25,13 +25,13 @@ PINNED = {
     lending_mutations.borrower_goes_on_after_the_recall: (1,),
     lending_mutations.recall_drops_the_producers: (1,),
     lending_mutations.returned_waiters_are_acknowledged_at_once: (1,),
-    lending_mutations.appends_carry_no_term: (133,),
+    lending_mutations.appends_carry_no_term: (57,),
     lending_mutations.appends_carry_no_previous_entry: (25, 0, 35),
     lending_mutations.appends_carry_no_commit_index: (1,),
     lending_mutations.loan_never_expires: (69,),
-    lending_mutations.reads_do_not_ask_the_borrower: (1,),
+    lending_mutations.reads_do_not_ask_the_borrower: (7,),
     lending_mutations.the_last_commit_index_is_not_sent: (0,),
-    lending_mutations.follower_serves_what_it_has_synced: (1,),
+    lending_mutations.follower_serves_what_it_has_synced: (9,),
     lending_mutations.known_producers_are_taken_for_new_ones: (14,),
 }
 

@@ -53,11 +53,11 @@ def loans_cache_without_the_setting(patch):
 
 
 PINNED = {
-    reported_entries_count_as_synced: (2,),
+    reported_entries_count_as_synced: (17,),
     early_replies_count_as_synced: (1,),
-    python_writes_the_reported_entries_too: (1,),
+    python_writes_the_reported_entries_too: (17,),
     loans_cache_without_the_setting: (22,),
-    lending_mutations.reads_do_not_ask_the_borrower: (1,),
+    lending_mutations.reads_do_not_ask_the_borrower: (7,),
 }
 
 

@@ -6,10 +6,12 @@ tried, up to 1,000. In that case pin the seeds that catch it now, which
 """
 
 import itertools
+from pathlib import Path
 
 import pytest
 
 from quorate_broker.core.raft import election
+from quorate_testkit.broker.harnesses import transcript
 from quorate_testkit.broker.simulation import mutations
 from quorate_testkit.broker.simulation.batch import run_core
 from quorate_testkit.broker.simulation.mutations import Mutation
@@ -37,16 +39,29 @@ PINNED: dict[Mutation, tuple[int, ...]] = {
     mutations.failed_replica_is_always_due: (0, 1, 2, 3),
     mutations.emptied_disk_keeps_its_identity: (23, 3, 17, 67),
     mutations.recovering_replicas_vote: (0, 1, 2, 3),
-    mutations.quarantine_drops_the_pair_of_voters: (7406, 187),
     mutations.one_of_many_votes_like_one_of_two: (11, 2, 3),
     mutations.any_survivor_goes_on_without_a_majority: (7069,),
     mutations.log_that_begins_anew_takes_what_fits: (254,),
     mutations.late_appends_are_sent_again: (30,),
     mutations.late_probes_are_sent_again: (1,),
 }
+SCRIPTED = {
+    mutations.quarantine_drops_the_pair_of_voters: "corrupt_voter_of_two_votes_for_the_other"
+}
+"""Only one seed in thousands meets these mutations, so a transcript catches them instead."""
+SEEDED = [one for one in mutations.CORE if one not in SCRIPTED]
 
 
-@pytest.mark.parametrize("mutate", mutations.CORE, ids=[each.__name__ for each in mutations.CORE])
+@pytest.mark.parametrize("mutate", SCRIPTED, ids=lambda mutate: mutate.__name__)
+def test_rare_mutation_is_caught(mutate: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder = Path(__file__).parents[1] / "broker/core/raft/transcripts"
+    written = (folder / f"{SCRIPTED[mutate]}.txt").read_text()
+    assert transcript.run(written) == written
+    mutate(monkeypatch)
+    assert transcript.run(written) != written
+
+
+@pytest.mark.parametrize("mutate", SEEDED, ids=lambda mutate: mutate.__name__)
 def test_mutation_is_caught(mutate: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     seeds = itertools.chain(PINNED[mutate], range(mutations.MOST_SEEDS))
     mutate(monkeypatch)
