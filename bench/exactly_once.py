@@ -37,7 +37,7 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     kinds = parser.add_subparsers(required=True)
     loops = kinds.add_parser("loops")
     loops.set_defaults(measure=measure_loops)
-    loops.add_argument("--base", metavar="REV", default=repository.RELEASED)
+    loops.add_argument("--base", metavar="REV", default=repository.VERSION_0_5)
     loops.add_argument("--secured", action="store_true", help="with TLS, SCRAM and ACLs")
     loops.add_argument("--client", choices=cases.FULL.clients, help="this one alone")
     loops.add_argument("--producers", type=int, default=30)

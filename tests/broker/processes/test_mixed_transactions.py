@@ -22,7 +22,7 @@ def test_transactions_commit_and_abort_across_versions(
     make_cluster: Callable[..., Cluster], source_of: Callable[[str], pathlib.Path]
 ) -> None:
     cluster = make_cluster()
-    cluster.sources = {1: source_of(repository.RELEASED)}
+    cluster.sources = {1: source_of(repository.VERSION_0_5)}
     try:
         cluster.start()
         cluster.wait_ready()

@@ -34,8 +34,8 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(900)]
 FIRST = repository.FIRST_RELEASE
 BETWEEN_RELEASES = "2e4b7dee"
 """A late commit without the native extension, whose data must open too."""
-LATER = ("7cc8e888", "d87a5d9b")
-"""The commits with feature levels 11 and 12, which have the same guarantees as a release."""
+LATER = ("7cc8e888", "d87a5d9b", repository.VERSION_0_5)
+"""The commits with feature levels 11 to 13, which have the same guarantees as a release."""
 TIMEOUT_S = 60
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "20000", "retention.ms": "-1"}
@@ -291,7 +291,7 @@ def test_released_brokers_are_upgraded_one_by_one_and_back_under_load(
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("version", [*repository.RELEASES, LATER[0], "26e19603"])
+@pytest.mark.parametrize("version", [*repository.RELEASES, LATER[0], LATER[-1]])
 def test_a_refused_rollback_leaves_every_disk_trusted(
     make_cluster: Callable[..., Cluster], tmp_path: pathlib.Path, version: str
 ) -> None:

@@ -15,6 +15,8 @@ cluster with its brokers during a rolling upgrade."""
 FIRST_RELEASE, FIRST_NATIVE_RELEASE = RELEASES[:2]
 RELEASED = RELEASES[-1]
 """The latest release, which tests of mixed versions and benchmarks use."""
+VERSION_0_5 = "26e19603"
+"""The last commit with feature level 13, which has the same guarantees as a release."""
 SABOTAGED = "quorate_testkit.broker.sabotaged"
 """Runs a broker with faults in its disk and clock."""
 TESTKIT = pathlib.Path(__file__).parents[2]
