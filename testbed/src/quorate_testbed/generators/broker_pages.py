@@ -143,6 +143,8 @@ FEATURE_DESCRIPTIONS = {
     "dashboard_sessions": "The dashboard has [single sign-on](../guides/single-sign-on.md).",
     "hosted_mirrors": "Mirrors can sign in with OAuth or AWS IAM, and copy schemas over REST.",
     "purged_aborts": "Compaction removes the markers of aborted transactions.",
+    "newer_settings": "The cluster accepts `delete.topic.enable`, `log.retention.minutes` and "
+    "`log.roll.hours`.",
     "mirrored_deletions": "Mirrors delete the groups and offsets that their source has deleted.",
     "store_owner": "Brokers recognize the cluster's object store and its owner.",
     "topic_restore": "A topic can be restored from a backup into a running cluster.",

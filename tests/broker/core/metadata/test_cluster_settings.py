@@ -6,7 +6,7 @@ import pytest
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.settings.cluster_settings import NEWER_SINCE_LEVEL
+from quorate_broker.core.metadata.records import NEWER_SETTINGS
 from quorate_broker.core.metadata.state_machine import Defaults
 from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
@@ -210,8 +210,8 @@ def test_new_defaults_of_topics_count_for_the_next_topic(leader: Leader) -> None
 )
 def test_a_setting_that_older_brokers_would_ignore_waits_for_them(name: str, text: str) -> None:
     leader = Leader()
-    leader.register(NEWER_SINCE_LEVEL - 1, 1, 2, 3)
+    leader.register(NEWER_SETTINGS - 1, 1, 2, 3)
     assert "needs feature level" in leader.change(put={name: text}).problems[name]
     assert not leader.change(put={"delete.topic.enable": "true"}).problems
-    leader.register(NEWER_SINCE_LEVEL, 1, 2, 3)
+    leader.register(NEWER_SETTINGS, 1, 2, 3)
     assert not leader.change(put={name: text}).problems

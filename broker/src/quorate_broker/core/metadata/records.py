@@ -23,7 +23,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 11  mirrors; the features of Kafka 4.4; each cluster has its own range of producer ids
     level 12  each start of a broker is recorded; the store's markers are numbered
     level 13  groups of users; sessions of the dashboard; mirrors of hosted Kafka
-    level 14  compaction removes abort markers
+    level 14  compaction removes abort markers; transactions share requests; newer cluster settings
 
 Read next: `image`.
 """
@@ -97,6 +97,9 @@ PURGED_ABORTS = 14
 an abort in a Fetch response."""
 SHARED_REQUESTS = 14
 """The first level at which concurrent transactions share their requests between brokers."""
+NEWER_SETTINGS = 14
+"""The first level with `delete.topic.enable`, `log.retention.minutes` and `log.roll.hours`. Older
+brokers ignore these settings, and could delete what they protect."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -124,6 +127,7 @@ FEATURES = {
     "dashboard_sessions": DASHBOARD_SESSIONS,
     "hosted_mirrors": HOSTED_MIRRORS,
     "purged_aborts": PURGED_ABORTS,
+    "newer_settings": NEWER_SETTINGS,
     "shared_requests": SHARED_REQUESTS,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""

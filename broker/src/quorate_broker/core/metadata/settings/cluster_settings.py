@@ -19,8 +19,6 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 MAX_SETTINGS = 512
 MAX_TEXT = 4096
 _NEWER = frozenset({"delete.topic.enable", "log.retention.minutes", "log.roll.hours"})
-NEWER_SINCE_LEVEL = 14
-"""Older brokers ignore these settings, and could delete what they protect."""
 
 
 def change(image: Image, command: commands.ChangeSettings) -> Decision:
@@ -62,9 +60,9 @@ def change(image: Image, command: commands.ChangeSettings) -> Decision:
 
 def _check_level(image: Image, put: Mapping[str, str]) -> dict[str, str]:
     """Refuses the values that older brokers would ignore."""
-    if image.feature_level >= NEWER_SINCE_LEVEL:
+    if image.feature_level >= records.NEWER_SETTINGS:
         return {}
-    needs = f"needs feature level {NEWER_SINCE_LEVEL}; upgrade all brokers and raise the level"
+    needs = f"needs feature level {records.NEWER_SETTINGS}; upgrade all brokers and raise the level"
     return {
         name: needs
         for name in sorted(_NEWER & put.keys())
