@@ -143,6 +143,7 @@ FEATURE_DESCRIPTIONS = {
     "dashboard_sessions": "The dashboard has [single sign-on](../guides/single-sign-on.md).",
     "hosted_mirrors": "Mirrors can sign in with OAuth or AWS IAM, and copy schemas over REST.",
     "purged_aborts": "Compaction removes the markers of aborted transactions.",
+    "shared_requests": "Concurrent transactions share their requests between brokers.",
     "newer_settings": "The cluster accepts `delete.topic.enable`, `log.retention.minutes` and "
     "`log.roll.hours`.",
     "mirrored_deletions": "Mirrors delete the groups and offsets that their source has deleted.",

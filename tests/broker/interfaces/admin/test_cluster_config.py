@@ -225,6 +225,7 @@ def test_features_are_active_available_or_not() -> None:
         "dashboard_sessions": "unavailable",
         "hosted_mirrors": "unavailable",
         "purged_aborts": "unavailable",
+        "shared_requests": "unavailable",
         "newer_settings": "unavailable",
         "mirrored_deletions": "unavailable",
         "topic_restore": "unavailable",
