@@ -104,7 +104,7 @@ def test_starts_that_an_older_version_erases_come_back_with_the_need_for_verific
     disk = disk.copy()
     (data := reopen(disk)).resume(is_takeover=False)
     before = data.node
-    rewrite_node_file(disk, starts=0, start_ids=(), is_unverified=False)
+    rewrite_node_file(disk, starts=0, start_ids=(), recorded_start=None, is_unverified=False)
     data = reopen(disk, data)
     assert (data.node.start_ids[:-1], data.trust) == (before.start_ids, trust.UNVERIFIED)
 
@@ -112,6 +112,14 @@ def test_starts_that_an_older_version_erases_come_back_with_the_need_for_verific
 def test_starts_that_an_older_version_adds_are_kept(disk):
     rewrite_node_file(disk, starts=2, start_ids=("first", "by 0.5.0"))
     assert reopen(disk).node.start_ids[:2] == ("first", "by 0.5.0")
+
+
+@pytest.mark.parametrize("kept", [{"recorded_start": (1, "first")}, {"seal": "of its clean stop"}])
+def test_a_backup_that_overwrites_the_directory_does_not_inherit_later_starts(disk, kept):
+    backup = dataclasses.replace(datadir.read_node(disk, "/data"), **{"seal": "", **kept})
+    (data := reopen(disk)).confirm_start(later := (data.node.starts, data.node.start_ids[-1]))
+    datadir._write_node(disk, "/data", backup)  # version 0.5.0 had no starts.json to back up
+    assert reopen(disk, data).node.recorded_start != later
 
 
 def test_a_damaged_copy_of_the_starts_is_written_again(disk):

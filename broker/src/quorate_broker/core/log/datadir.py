@@ -437,8 +437,12 @@ def _add_start(node: NodeFile, random_id: str) -> NodeFile:
 
 
 def _restore_starts(node: NodeFile, kept: start_history.StartHistory | None) -> NodeFile:
-    """Returns node.json with the starts that an older version has erased from it."""
+    """Returns node.json with the starts that an older version has erased from it. A file that
+    still has a recorded start or a seal is instead from a backup, which has overwritten the logs
+    too."""
     if kept is None or kept.incarnation != node.incarnation or kept.starts <= node.starts:
+        return node
+    if node.recorded_start is not None or node.seal:
         return node
     return replace(node, **msgspec.structs.asdict(kept))
 
