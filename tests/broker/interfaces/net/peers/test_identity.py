@@ -23,9 +23,9 @@ BOOTS = itertools.count()
 class Process:
     """A mesh with its own clock, and a handler that lists its events."""
 
-    def __init__(self, node_id, cluster_id, **introduction):
+    def __init__(self, node_id, cluster_id, disk="disk", **introduction):
         self.address, self.clock, self.events = ("127.0.0.1", free_port()), ManualClock(), []
-        me, source = Peer(node_id, f"disk-{node_id}"), random.Random(next(BOOTS))
+        me, source = Peer(node_id, f"{disk}-{node_id}"), random.Random(next(BOOTS))
         self.mesh = Mesh(me, self, self.clock, source, self.address)
         self.mesh.cluster_id = cluster_id
         self.mesh.introduce(History(1, ("a",)), Introduction(self.address, **introduction))
@@ -105,6 +105,21 @@ async def test_a_restart_after_a_silent_end_is_accepted_and_not_called_a_clone(s
     await until(lambda: restarted.error_of(1))
     one.clock.now_ms += ALIVE_TIMEOUT_MS
     await until(lambda: restarted.mesh.alive(1))
+    assert "on_clone" not in restarted.events
+
+
+@on_site
+async def test_an_empty_disk_with_the_same_id_does_not_make_a_restart_look_like_a_clone(start):
+    one, vanished = await start_pair(start)
+    vanished.mesh._registry.remotes.clear()
+    mistaken, restarted = await start(2, "", disk="empty"), await start(2)
+    mistaken.knows(one)
+    restarted.knows(one)
+    await until(lambda: mistaken.mesh.alive(1) and restarted.error_of(1))
+    one.clock.now_ms += ALIVE_TIMEOUT_MS
+    mistaken.mesh.broadcast(b"still running")
+    await until(lambda: "on_soft" in one.events)
+    await until(lambda: restarted.mesh.alive(1) or "on_clone" in restarted.events)
     assert "on_clone" not in restarted.events
 
 

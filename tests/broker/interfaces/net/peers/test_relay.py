@@ -15,8 +15,14 @@ from quorate_broker.core.raft import encoding
 from quorate_broker.core.raft.messages import Heartbeat, Message, Peer
 from quorate_broker.interfaces.net.peers import parcels, relay
 from quorate_broker.interfaces.net.peers.handshake import LocalPeer
+from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.parcels import Call, Greeting, Letter, Letters, Parcel
-from quorate_broker.interfaces.net.peers.peer_connections import CONTROL, PeerRegistry
+from quorate_broker.interfaces.net.peers.peer_connections import (
+    CONTROL,
+    PeerConnection,
+    PeerRegistry,
+    PeerState,
+)
 from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 
@@ -32,6 +38,7 @@ class Receiver:
         self.groups: list[str] = []
         self.forwarded: list[int] = []
         registry, source = PeerRegistry(clock), random.Random(1)
+        self.registry = registry
         self.relay = relay.Relay(self.local, registry, cast(Any, self), self._ask, clock, source)
         self.relay.enable("metadata", lambda _: None)
         for _ in range(relay.STARTING_REVIEWS):
@@ -73,6 +80,15 @@ def test_a_broker_that_may_not_connect_gets_no_route(reason: str) -> None:
     receiver.local.retired = frozenset({TWO} if reason == "retired" else ())
     receiver.local.forked = {2: "boot"} if reason == "forked" else {}
     receiver.local.cluster_id = "c2" if reason == "cluster" else "c1"
+    receiver.greet()
+    assert receiver.deliver(Call("ping", b"")) is None
+
+
+def test_a_clone_gets_no_route_while_its_original_is_connected() -> None:
+    receiver, address = Receiver(), ("broker-2", 33145)
+    control = PeerConnection(peer=TWO, boot="original")
+    receiver.registry.remotes[2] = PeerState(2, address, Lookup(*address), control=control)
+    receiver.registry.record_traffic(TWO)
     receiver.greet()
     assert receiver.deliver(Call("ping", b"")) is None
 

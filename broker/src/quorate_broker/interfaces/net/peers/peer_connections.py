@@ -95,6 +95,10 @@ class PeerState:
         self.other_lookups.put_last(address, lookup)
         return lookup
 
+    def is_other_disk(self, peer: Peer) -> bool:
+        """Whether `peer` only has the connected broker's id. Its traffic then proves nothing."""
+        return self.control is not None and self.control.peer != peer
+
     def move(self, address: Address) -> None:
         self.address, self.lookup = address, self.find_lookup(address)
 
@@ -122,12 +126,12 @@ class PeerRegistry:
         return self.remotes.get(node_id)
 
     def record_traffic(self, peer: Peer | None) -> None:
-        remote = self.remotes.get(peer.node_id) if peer is not None else None
-        if remote is not None:
+        if peer and (remote := self.remotes.get(peer.node_id)) and not remote.is_other_disk(peer):
             remote.last_seen_ms = remote.last_traffic_ms = self._clock.monotonic_ms()
 
     def record_bytes(self, accepted: PeerConnection) -> None:
-        if accepted.peer and (remote := self.remotes.get(accepted.peer.node_id)):
+        peer = accepted.peer
+        if peer and (remote := self.remotes.get(peer.node_id)) and not remote.is_other_disk(peer):
             remote.last_seen_ms = remote.last_traffic_ms = self._clock.monotonic_ms()
             remote.silent_checks[accepted.purpose] = 0
 

@@ -298,6 +298,8 @@ class Relay:
         named = Peer(hello.node_id, hello.incarnation), hello.cluster_id
         if named != (origin, self._local.cluster_id):
             return None
+        if self._registry.find_rival(origin, hello.boot):
+            return None
         welcome = self._local.welcome(hello)
         if welcome.refused is None:
             self._welcomed[origin.node_id] = origin, hello.boot
