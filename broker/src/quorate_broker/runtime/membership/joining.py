@@ -78,6 +78,7 @@ async def serve(parts: BrokerComponents, body: bytes) -> bytes:
     controller = parts.controller
     if not controller.leads:
         return await _forward(parts, asked)
+    _require_majority(parts)
     command = commands.AdmitBroker(
         asked.node_id,
         asked.incarnation,
@@ -88,6 +89,18 @@ async def serve(parts: BrokerComponents, body: bytes) -> bytes:
         has_copy=asked.has_copy,
     )
     return msgspec.msgpack.encode(await controller.command(command, parts.peers))
+
+
+def _require_majority(parts: BrokerComponents) -> None:
+    """A leader learns late that it has lost its majority. An admission that it appended meanwhile
+    would be committed when the missing disks return, and would retire these very disks."""
+    voters = parts.controller.partition.state.members.voters
+    present = sum(_is_connected(parts, Member(one.node_id, one.incarnation)) for one in voters)
+    if 2 * present <= len(voters):
+        raise KafkaError(
+            ErrorCode.NOT_CONTROLLER,
+            f"only {present} of the metadata's {len(voters)} voters are running with their disks",
+        )
 
 
 async def _forward(parts: BrokerComponents, asked: JoinRequest) -> bytes:
