@@ -11,11 +11,13 @@ from quorate_broker.core.log import start_history
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.metadata.membership import quorum_loss
 from quorate_broker.core.raft import purges
+from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.features.balancing.rules.plan import Plan
 from quorate_broker.features.balancing.service.intake import Intake
 from quorate_broker.interfaces.admin.findings import reported, rules
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.interfaces.net.peers.peer_connections import PeerRegistry
+from quorate_broker.runtime.membership import memory
 from quorate_broker.runtime.replicas.refilling import Refill
 from quorate_broker.runtime.replicas.replica_recovery import ReplicaRecovery
 from quorate_broker.runtime.storage.space_reclaimer import SpaceReclaimer
@@ -119,6 +121,32 @@ def test_a_newer_disk_neither_stops_nor_joins_a_cluster_that_ran_on_old_disks(
     assert perform(fork, (LARGE,) * 3).error == ""
 
 
+def test_a_forked_disk_of_the_previous_release_is_refused_at_every_start() -> None:
+    async def fork(admin: Administrator) -> None:
+        site, old = admin.site, {}
+        for node_id, server in site.servers.items():
+            await site.switch_off(server)
+            old[node_id] = server.disk
+            server.insert(server.disk.copy())
+            assert await site.switch_on(server)
+        await admin.applications.work()
+        new = {i: one.disk for i, one in site.servers.items()}
+        for server in site.servers.values():
+            server.power_cut()
+            server.is_enabled = False
+        await restart_with(site, old)
+        for disk in new.values():
+            disk.unlink(f"/data/{memory.NAME}")  # version 0.5.0 does not write this file
+        for _ in range(2):
+            await restart_with(site, {1: new[1]})
+            assert await list_steps(admin, "history_forked", 2) == [("match_disks", (1,))]
+            assert site.servers[1].node._datadir.trust is DirectoryTrust.TRUSTED
+        for node_id in (2, 3):  # the ledger then finds every record of the newer disks
+            await restart_with(site, {node_id: new[node_id]})
+
+    assert perform(fork, (LARGE,) * 3).error == ""
+
+
 def test_a_hung_disk_is_a_finding_and_its_broker_is_not_ready() -> None:
     async def hang(admin: Administrator) -> None:
         server = admin.site.servers[2]
@@ -189,6 +217,21 @@ def test_a_boot_without_the_volume_costs_no_record_and_the_findings_name_retired
         if all(seen[one] for one in wanted):
             break
     assert all(seen[one] for one in wanted)
+
+
+def test_a_majority_that_boots_without_its_volumes_gets_them_back_without_a_recovery() -> None:
+    async def boot(admin: Administrator) -> None:
+        site = admin.site
+        followers = [one for one in site.members if one.node_id != site.controller]
+        volumes = {one.node_id: one.disk for one in followers}
+        for server in followers:
+            server.kill()
+            server.insert()
+        await advance(3)
+        await restart_with(site, volumes)
+        assert [(one.is_serving, one.retired_bytes) for one in followers] == [(True, 0)] * 2
+
+    assert perform(boot, (LARGE,) * 3).error == ""
 
 
 def test_a_cluster_that_grew_from_one_broker_outlives_that_seed() -> None:

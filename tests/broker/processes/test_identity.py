@@ -205,7 +205,8 @@ def test_a_clone_never_takes_the_place_of_its_original(start, is_snapshot):
 
 
 @pytest.mark.full
-def test_a_disk_of_another_history_is_refused_and_keeps_its_records(start):
+@pytest.mark.parametrize("remembers", [True, False])
+def test_a_disk_of_another_history_is_refused_and_keeps_its_records(start, remembers):
     cluster = start(3, seeds=[1, 2, 3], ids=[1, 2, 3])
     create(cluster, 2, 1, 3)
     old = {}
@@ -227,6 +228,8 @@ def test_a_disk_of_another_history_is_refused_and_keeps_its_records(start):
     halt(cluster, 1)
     shutil.rmtree(data(cluster, 1))
     new[1].rename(data(cluster, 1))
+    if not remembers:  # version 0.5.0 does not write this file
+        (data(cluster, 1) / "cluster.json").unlink()
     cluster.start(1)
     eventually(lambda: all("history_forked" in findings(cluster, one) for one in (2, 3)), "refusal")
     assert write(cluster, 2, b"after") == 1

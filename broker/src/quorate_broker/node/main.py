@@ -60,6 +60,7 @@ from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import config, long_passes, native
 from quorate_broker.shared.clock import Clock, new_uuid
 from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.garbage_collector import Collector
 from quorate_broker.shared.restart_limits import RESTARTS
 
@@ -301,15 +302,10 @@ class Node:
         settings = self._settings
         async with contextlib.AsyncExitStack() as stack:
             if self._environment.listens:
-                admin = admin_app.build(self._view, self._authorization, self._make_sign_in())
-                self.features.dashboard.add_to(admin, self._make_sign_in())
-                https = make_https("Admin API", settings.admin_tls, self._clock)
-                self._security.add_https("admin", https)
-                await stack.enter_async_context(
-                    http.serving(admin, settings.admin_host, settings.admin_port, https)
-                )
-                await metrics_port.open_if_wanted(stack, admin, lambda: self._view.settings)
-            peering = await stack.enter_async_context(self._peering(tasks))
+                await self._open_admin(stack)
+            peering = None
+            if not self._memory.has_missed_start(self._datadir.node):
+                peering = await stack.enter_async_context(self._peering(tasks))
             was_copied = self._datadir.copied is not None
             genesis = await self._form()
             if was_copied:  # the broker has run under a temporary identity so far
@@ -319,6 +315,7 @@ class Node:
             await self._enter_cluster(genesis)
             member = await self._open_broker(self._founders(genesis))
             parts = member.parts
+            peering = peering or await self._connect_with_history(parts, stack, tasks)
             self._start_data_path(member, stack)
             stack.callback(self._disconnect, peering)
             for feature in self.features:
@@ -340,15 +337,7 @@ class Node:
             if settings.pod_info_dir:
                 following = registration.watch_pod_info(parts, self._view.version)
                 stack.callback(tasks.create_task(following, name="pod info").cancel)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(REPLICA_OPEN_TIMEOUT_S):
-                    await member.replica_reconciler.wait_until_open()
-            # Wait until the bootstrap users exist, because clients do not retry after an
-            # authentication failure.
-            if settings.bootstrap_users_location:
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(REPLICA_OPEN_TIMEOUT_S):
-                        await member.users.wait_for_first()
+            await self._wait_for_replicas_and_users(member)
             await self._authorization.follow(parts.controller)
             if ports is not None:
                 await self._open_ports(member, ports)
@@ -362,6 +351,36 @@ class Node:
                 async with self._start_check.recording_stop(parts):
                     follow_ms = await member.hand_over(RESTARTS.hand_over_stall_ms)
                     await asyncio.sleep(follow_ms / 1000)
+
+    async def _open_admin(self, stack: contextlib.AsyncExitStack) -> None:
+        settings = self._settings
+        admin = admin_app.build(self._view, self._authorization, self._make_sign_in())
+        self.features.dashboard.add_to(admin, self._make_sign_in())
+        https = make_https("Admin API", settings.admin_tls, self._clock)
+        self._security.add_https("admin", https)
+        await stack.enter_async_context(
+            http.serving(admin, settings.admin_host, settings.admin_port, https)
+        )
+        await metrics_port.open_if_wanted(stack, admin, lambda: self._view.settings)
+
+    async def _wait_for_replicas_and_users(self, member: Broker) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(REPLICA_OPEN_TIMEOUT_S):
+                await member.replica_reconciler.wait_until_open()
+        # Wait until the bootstrap users exist, because clients do not retry after an
+        # authentication failure.
+        if self._settings.bootstrap_users_location:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(REPLICA_OPEN_TIMEOUT_S):
+                    await member.users.wait_for_first()
+
+    async def _connect_with_history(
+        self, parts: BrokerComponents, stack: contextlib.AsyncExitStack, tasks: asyncio.TaskGroup
+    ) -> asyncio.Task[None]:
+        """Give the first handshakes the starts that cluster.json lacks."""
+        with contextlib.suppress(KafkaError):  # the log has failed, and reports that itself
+            self._memory.add_uncommitted(parts.controller.read_whole_log())
+        return await stack.enter_async_context(self._peering(tasks))
 
     async def _open_ports(self, member: Broker, ports: listeners.Listeners) -> None:
         if self._startup is not None:
@@ -482,7 +501,8 @@ class Node:
     @contextlib.asynccontextmanager
     async def _peering(self, tasks: asyncio.TaskGroup) -> AsyncIterator[asyncio.Task[None]]:
         listening = asyncio.Event()
-        addresses = self._memory.known.seeds
+        departed = () if self.parts is None else self.parts.controller.image.departed
+        addresses = {one: at for one, at in self._memory.known.seeds.items() if one not in departed}
         running = tasks.create_task(self._peers.run(addresses, listening), name="peers")
         try:
             await listening.wait()

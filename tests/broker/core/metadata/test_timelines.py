@@ -56,3 +56,11 @@ def test_two_histories_refuse_each_other_whichever_is_longer(seed):
     without_starts = follow([*common, *[None] * source.randint(1, 20)])
     assert refuse(without_starts, after_old_disks)
     assert not refuse(follow(common), after_old_disks)
+
+
+def test_an_uncommitted_start_contradicts_only_another_start_with_its_number():
+    crashed = follow(FORMED).with_uncommitted({Member(3, "disk-3"): [(1, "first"), (2, "new")]})
+    assert crashed.is_ahead_of(len(FORMED))
+    assert refuse(crashed, follow([*FORMED, (3, (2, "old")), (3, (3, "old"))]))
+    for rest in [], [(3, (2, "new"))], [(3, (3, "after a lost record"))]:
+        assert not refuse(crashed, follow([*FORMED, None, *rest, None]))

@@ -2,7 +2,8 @@
 
 The file cluster.json lists the members with their addresses, so that the seeds are only a first
 contact. It also has the cluster's `Timeline`, which the first handshake already compares. Like
-settings.json, the file is only a copy, and is written again if it is missing.
+settings.json, the file is only a copy, and is written again if it is missing. Version 0.5.0 does
+not write it. A broker whose file lacks its last start reads the metadata log before it connects.
 
 The file stays when the cluster rejects the disk and the other files move to retired/. The emptied
 broker then still finds its cluster, and forms no other one. Read next: `formation`.
@@ -16,7 +17,7 @@ import logging
 import msgspec
 
 from quorate_broker.core.log import checked_file
-from quorate_broker.core.log.datadir import DataDir
+from quorate_broker.core.log.datadir import DataDir, NodeFile
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.starts import Timeline
@@ -78,7 +79,7 @@ class ClusterMemory:
     def update(self, image: Image, offset: int, is_current: bool) -> bool:
         """Adopts the metadata up to `offset`. Returns False if the file is ahead of it."""
         timeline = self.known.timeline
-        if not image.members or (offset < timeline.offset and not is_current):
+        if not image.members or (timeline.is_ahead_of(offset) and not is_current):
             return False
         if image.starts is not self._starts:
             self._starts, timeline = image.starts, timeline.with_starts(image.starts, offset)
@@ -93,6 +94,19 @@ class ClusterMemory:
         )
         self._peers.set_timeline(self.known.timeline)
         return True
+
+    def has_missed_start(self, node: NodeFile) -> bool:
+        """Whether the broker has run on this disk without updating the file. A single broker has
+        nobody to compare its starts with, and does not store them."""
+        stored = self.known.timeline.of(node.incarnation)
+        return len(self.known.members) != 1 and node.recorded_start not in (None, *stored)
+
+    def add_uncommitted(self, image: Image) -> None:
+        """Adds the starts of the whole metadata log. After a crash, the broker does not know that
+        the last records are committed, although only they may show another history."""
+        timeline = self.known.timeline.with_uncommitted(image.starts)
+        self.known, self._starts = msgspec.structs.replace(self.known, timeline=timeline), None
+        self._peers.set_timeline(timeline)
 
     async def run(self, disks: Disks, disk: Disk, path: str) -> None:
         while True:

@@ -167,13 +167,18 @@ class Controller:
         assignment is not committed yet.
         """
         self.is_surveyed = True
+        image = self.read_whole_log()
+        if image.version > max(self.image.version, self._ahead.version):
+            self._ahead = image
+            self._applied()
+        return image
+
+    def read_whole_log(self) -> Image:
+        """Like `replay_uncommitted`, but without any effect on the broker. Raises KafkaError."""
         if self._follower.next_offset >= self.partition.state.next_offset:
             return self.image
         image = Image(self.knows)
         replay_all(self.partition, image)
-        if image.version > max(self.image.version, self._ahead.version):
-            self._ahead = image
-            self._applied()
         return image
 
     @property

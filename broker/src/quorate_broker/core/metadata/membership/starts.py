@@ -35,6 +35,10 @@ from quorate_broker.core.metadata.records import Member, Start
 from quorate_broker.core.metadata.topics.topics import Decision
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
+_UNCOMMITTED = 2**62
+"""The offset of a start that may not be committed. No log has passed it, so no log has missed the
+start. Only another start with the same number contradicts it."""
+
 
 class History(msgspec.Struct, frozen=True):
     """The ids of a directory's latest starts. The last id belongs to start number `count`."""
@@ -83,6 +87,20 @@ class Timeline(msgspec.Struct, frozen=True):
                 (start, min(offset, seen.get(start, offset))) for start in latest
             )
         return Timeline(offset, found)
+
+    def with_uncommitted(self, starts: Mapping[Member, Sequence[Start]]) -> Timeline:
+        """Adds the later ones of these starts, which the log has after `offset`."""
+        found = dict(self.starts)
+        for member, latest in starts.items():
+            known = found.get(member.incarnation, ())
+            later = (start for start in latest if not known or start[0] > known[-1][0][0])
+            found[member.incarnation] = (*known, *((start, _UNCOMMITTED) for start in later))
+        return Timeline(self.offset, found)
+
+    def is_ahead_of(self, offset: int) -> bool:
+        """Whether the committed log up to `offset` may lack a part of this timeline."""
+        ends = (latest[-1][1] for latest in self.starts.values() if latest)
+        return offset < max((self.offset, *ends))
 
     def shorten(self) -> Timeline:
         """Returns only the last start of each disk, which is what a handshake carries."""
