@@ -7,7 +7,7 @@ FILE = "links.json"
 SECTION = Section(
     "Limited links",
     """`make bench ARGUMENTS="--kind links"` runs each broker in a network namespace of its own, on
-    one machine ({machine}). It needs root, and takes about ten minutes. Add `--load NAME` to run
+    one machine ({machine}). It needs root, and takes about twenty minutes. Add `--load NAME` to run
     one case, or `--system quorate` to leave Kafka out. A program forwards the packets between the
     brokers with a delay and a rate, so TCP works as on a real link. The MTU is 9,000 bytes, and a
     link queues 50 ms of packets, or at least 64 KiB. Delays are round-trip times. Clients
