@@ -21,6 +21,9 @@ class _File(msgspec.Struct, frozen=True):
     content: msgspec.Raw
 
 
+_FILE_DECODER = msgspec.json.Decoder(_File)
+
+
 def write(disk: Disk, folder: str, name: str, value: object) -> None:
     """Replaces the file, durably. Blocking; raises OSError."""
     content = msgspec.json.encode(value)
@@ -28,14 +31,14 @@ def write(disk: Disk, folder: str, name: str, value: object) -> None:
     replace_file(disk, folder, name, msgspec.json.encode(file) + b"\n")
 
 
-def read(disk: Disk, folder: str, name: str, kind: type[T]) -> T | None:
+def read(disk: Disk, folder: str, name: str, decoder: msgspec.json.Decoder[T]) -> T | None:
     """Returns None if the file is missing or damaged. Blocking; raises OSError."""
     if (stored := read_if_there(disk, f"{folder}/{name}")) is None:
         return None
     try:
-        file = msgspec.json.decode(stored, type=_File)
+        file = _FILE_DECODER.decode(stored)
         if file.checksum == f"{crc32c(bytes(file.content)):08x}":
-            return msgspec.json.decode(file.content, type=kind)
+            return decoder.decode(file.content)
         reason = "its checksum does not match"
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         reason = str(error)

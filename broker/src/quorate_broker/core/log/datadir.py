@@ -532,7 +532,9 @@ def _write(disk: Disk, path: str, node: NodeFile) -> NodeFile:
     """Writes node.json, and the copy of its starts."""
     node = _write_node(disk, path, node)
     if node.phase == _FORMED_PHASE:
-        history = msgspec.convert(node, start_history.StartHistory, from_attributes=True)
+        history = start_history.StartHistory(
+            node.incarnation, node.starts, node.start_ids, node.recorded_start, node.is_unverified
+        )
         start_history.write(disk, path, history)
     return node
 

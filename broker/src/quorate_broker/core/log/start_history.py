@@ -25,8 +25,11 @@ class StartHistory(msgspec.Struct, frozen=True):
     is_unverified: bool
 
 
+_DECODER = msgspec.json.Decoder(StartHistory)
+
+
 def read(disk: Disk, path: str) -> StartHistory | None:
-    return checked_file.read(disk, path, NAME, StartHistory)
+    return checked_file.read(disk, path, NAME, _DECODER)
 
 
 def write(disk: Disk, path: str, history: StartHistory) -> None:

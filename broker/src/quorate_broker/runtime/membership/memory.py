@@ -43,10 +43,13 @@ class KnownCluster(msgspec.Struct, frozen=True):
     timeline: Timeline = Timeline()
 
 
+_DECODER = msgspec.json.Decoder(KnownCluster)
+
+
 def read(disk: Disk, datadir: DataDir, settings: config.Settings) -> KnownCluster:
     """Returns the part of the file that applies to this disk and these settings. Blocking."""
     node, seeds = datadir.copied or datadir.node, list_seeds(settings)
-    known = checked_file.read(disk, datadir.path, NAME, KnownCluster) or KnownCluster()
+    known = checked_file.read(disk, datadir.path, NAME, _DECODER) or KnownCluster()
     if (node.cluster_id or settings.cluster_id) not in ("", known.cluster_id):
         known = KnownCluster()
     timeline = known.timeline if known.incarnation == node.incarnation else Timeline()
