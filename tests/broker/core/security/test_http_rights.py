@@ -216,7 +216,9 @@ def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
         topic_id = str(node.image.topics[NAME].id)
         sender = forwarded_appends.Sender("User", "alice", ALICE.host)
         asked = forwarded_appends.Produce(topic_id, 0, 1000, sender)
-        serving = peer_requests.PeerRequests(lambda: types.SimpleNamespace(context=node), ())
+        parts = types.SimpleNamespace(controller=types.SimpleNamespace(refusal=""))
+        broker = types.SimpleNamespace(context=node, parts=parts)
+        serving = peer_requests.PeerRequests(lambda: broker, ())
         records = memoryview(batch.build([batch.Record(None, b"x")], timestamp_ms=1))
         await serving.serve(forwarded_appends.METHOD, msgspec.msgpack.encode(asked), records)
 
