@@ -6,6 +6,7 @@ Needs root: the file system is a tmpfs of its own.
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import pathlib
 import subprocess
@@ -33,11 +34,21 @@ class Small:
         self._ballast = folder / "ballast"
 
     def fill(self, but_bytes: int) -> None:
-        """Fill the disk, except for this many bytes."""
-        facts = os.statvfs(self.folder)
-        size = facts.f_bavail * facts.f_frsize - but_bytes
+        """Fill the disk, except for this many bytes. The broker may take space meanwhile."""
         with self._ballast.open("wb") as ballast:
-            os.posix_fallocate(ballast.fileno(), 0, size)
+            filled = 0
+            while (size := self._free_bytes() - but_bytes) > 0:
+                try:
+                    os.posix_fallocate(ballast.fileno(), filled, size)
+                except OSError as error:
+                    if error.errno != errno.ENOSPC:
+                        raise
+                else:
+                    filled += size
+
+    def _free_bytes(self) -> int:
+        facts = os.statvfs(self.folder)
+        return facts.f_bavail * facts.f_frsize
 
     def empty(self) -> None:
         self._ballast.unlink()
