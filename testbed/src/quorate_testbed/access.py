@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import re
 import subprocess
 from collections.abc import Iterator
@@ -10,7 +11,7 @@ from typing import Any
 
 from quorate_testbed import binaries, versions
 from quorate_testbed.progress import BedError
-from quorate_testbed.shell import CommandError, run
+from quorate_testbed.shell import GO_RUNTIME, CommandError, run
 
 
 class Access:
@@ -23,7 +24,8 @@ class Access:
         raise NotImplementedError
 
     def kubectl(self, *args: str, stdin: str | None = None, timeout_s: float = 120) -> str:
-        return run(self._command("kubectl", *args), stdin=stdin, timeout_s=timeout_s)
+        command = self._command("kubectl", *args)
+        return run(command, environment=os.environ | GO_RUNTIME, stdin=stdin, timeout_s=timeout_s)
 
     def read(self, path: str) -> dict[str, Any] | None:
         try:
@@ -35,7 +37,8 @@ class Access:
         return found
 
     def helm(self, *args: str, timeout_s: float = 300) -> str:
-        return run(self._command("helm", *args), timeout_s=timeout_s)
+        command = self._command("helm", *args)
+        return run(command, environment=os.environ | GO_RUNTIME, timeout_s=timeout_s)
 
     def nodes(self) -> list[str]:
         listed = self.kubectl("get", "nodes", "--output=jsonpath={.items[*].metadata.name}")

@@ -3,6 +3,7 @@
 Next: `install.py`, which installs them in a cluster.
 """
 
+import os
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ from typing import Any
 import yaml
 
 from quorate_testbed import binaries, paths
+from quorate_testbed.shell import GO_RUNTIME
 
 FOLDER = paths.REPOSITORY / "charts"
 CRDS = FOLDER / "quorate-crds"
@@ -23,7 +25,10 @@ Json = dict[str, Any]
 
 def helm(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
     command = [str(binaries.tool("helm")), *arguments]
-    return subprocess.run(command, capture_output=True, text=True, check=False, input=stdin)
+    variables = os.environ | GO_RUNTIME
+    return subprocess.run(
+        command, capture_output=True, text=True, check=False, input=stdin, env=variables
+    )
 
 
 def template(

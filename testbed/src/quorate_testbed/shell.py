@@ -10,6 +10,9 @@ from pathlib import Path
 from typing import IO
 
 TAIL_LINES = 40
+GO_RUNTIME = {"GOGC": "300", "GOMAXPROCS": "1"}
+"""The variables of Kubernetes' programs and of Helm. On a small machine, memory is cheaper than CPU
+time, and further threads would mostly wake each other and look for work."""
 
 
 class CommandError(Exception):

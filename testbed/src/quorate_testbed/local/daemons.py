@@ -19,19 +19,18 @@ from pathlib import Path
 
 from quorate_testbed.local import layout, state
 from quorate_testbed.progress import BedError
+from quorate_testbed.shell import GO_RUNTIME
 
 SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 POLL_S = 0.05
 READY_S = 200
 """The time limit for a start, which takes only seconds unless the machine is busy."""
 PIDS = layout.HOME / "pids"
-FEWER_COLLECTIONS = {"GOGC": "300"}
-"""All daemons are Go programs. On a small machine, memory is cheaper than CPU time."""
 
 
 def environment() -> dict[str, str]:
     path = f"{layout.BINARIES}:{SEARCH_PATH}"
-    return {"PATH": path, "HOME": "/root", "LANG": "C.UTF-8", **FEWER_COLLECTIONS}
+    return {"PATH": path, "HOME": "/root", "LANG": "C.UTF-8", **GO_RUNTIME}
 
 
 def start(
