@@ -196,7 +196,8 @@ class BrokerCluster:
         return status
 
     def settle(self) -> Json:
-        return eventually(self.settled, deadline_s=SETTLED_S, what=f"{self.name} settled")
+        what = f"{self.name} settled"
+        return eventually(self.settled, deadline_s=SETTLED_S, every_s=0.5, what=what)
 
     def recover(self) -> None:
         """Restores the original cluster, whatever the previous test has done.

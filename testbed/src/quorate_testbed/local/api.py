@@ -1,12 +1,14 @@
 """A minimal Kubernetes API client, for the few objects that the cluster itself needs.
 
 The `kubernetes` package would be a large dependency for six calls. kubectl needs a process of 150
-MB per call, which is too much for a provisioner that polls twice a second.
+MB per call, which is too much for a provisioner and for tests that poll.
 """
 
+import contextlib
 import http.client
 import json
 import ssl
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -42,6 +44,14 @@ class Api:
 
     def delete(self, path: str) -> Object:
         return self._call("DELETE", path, None, "application/json")
+
+    def watch(self, path: str) -> Iterator[Object]:
+        """Yields an event for each existing object, and then for each change, until the server ends
+        the watch. A watch has its own connection, so any thread may call this method."""
+        connection = http.client.HTTPSConnection(self._host, self._port, context=self._context)
+        with contextlib.closing(connection):
+            connection.request("GET", f"{path}?watch=true", headers=self._headers)
+            yield from map(json.loads, connection.getresponse())
 
     def close(self) -> None:
         if self._connection is not None:

@@ -8,9 +8,11 @@ everything is written to logs/keeper.log.
 import asyncio
 import contextlib
 import functools
+import http.client
 import json
 import os
 import socket
+import threading
 import time
 import traceback
 from typing import Any
@@ -45,9 +47,11 @@ def main(listener: socket.socket) -> int:
         traceback.print_exc()
         say(f"failed {error!s}".replace("\n", " ⏎ "))
         return 1
-    asyncio.run(
-        keep(listener, volumes.Provisioner(api, layout.HOME / "volumes" / settings["name"]))
-    )
+    changed = threading.Event()
+    for path in (volumes.CLAIMS, volumes.VOLUMES):
+        threading.Thread(target=_watch, args=(api, path, changed), daemon=True).start()
+    provisioner = volumes.Provisioner(api, layout.HOME / "volumes" / settings["name"])
+    asyncio.run(keep(listener, provisioner, changed))
     return 0
 
 
@@ -118,23 +122,38 @@ def _ready(api: Api, one: layout.Node) -> bool:
     return conditions.get("Ready") == "True" and not found["spec"].get("taints")
 
 
-async def keep(listener: socket.socket, provisioner: volumes.Provisioner) -> None:
+async def keep(
+    listener: socket.socket, provisioner: volumes.Provisioner, changed: threading.Event
+) -> None:
     """Relay and provision for as long as the cluster lives."""
     await relay.serve(listener, "127.0.0.1", layout.API_PORT)
     say("ready")
     null = os.open(os.devnull, os.O_RDWR)
     os.dup2(null, 1)
-    await asyncio.to_thread(_provision, provisioner)
+    await asyncio.to_thread(_provision, provisioner, changed)
 
 
-def _provision(provisioner: volumes.Provisioner) -> None:
+def _watch(api: Api, path: str, changed: threading.Event) -> None:
+    """Sets `changed` for each event. A new watch reports all objects, so no change is missed."""
+    while True:
+        # Tests stop the API server.
+        with contextlib.suppress(OSError, http.client.HTTPException, ValueError):
+            for _ in api.watch(path):
+                changed.set()
+        time.sleep(POLL_S)
+
+
+def _provision(provisioner: volumes.Provisioner, changed: threading.Event) -> None:
     while True:
         _report_dead()
         try:
-            provisioner.step()
+            if changed.is_set():
+                changed.clear()
+                provisioner.step()
         except Exception:  # noqa: BLE001 - a level-triggered loop: logged, and tried again
             traceback.print_exc()
             provisioner.reconnect()
+            changed.set()
         time.sleep(POLL_S)
 
 

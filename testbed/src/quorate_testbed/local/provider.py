@@ -18,8 +18,10 @@ import signal
 import ssl
 import subprocess
 import sys
+import threading
 import time
 import urllib.request
+import weakref
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -49,6 +51,8 @@ class LocalCluster(access.Access):
     def __init__(self, name: str) -> None:
         self.name = name
         self.directory = paths.cluster_directory(name)
+        self._reading = threading.Lock()
+        self._reader: Api | None = None
 
     @property
     def kubeconfig_path(self) -> Path:
@@ -87,19 +91,26 @@ class LocalCluster(access.Access):
     def read(self, path: str) -> dict[str, Any] | None:
         """Reads with a direct request, which needs a fiftieth of kubectl's CPU time. kubectl is
         started only to report an error."""
-        found, keys = state.read(self.directory), self.directory / "pki"
-        if found is not None:
-            with contextlib.suppress(OSError, http.client.HTTPException):
-                token = (keys / "admin.token").read_text()
-                api = Api("127.0.0.1", found.port, keys / "ca.crt", token)
-                try:
-                    return api.get(path)
-                except ApiError as error:
-                    if error.status == http.HTTPStatus.NOT_FOUND:
-                        return None
-                finally:
-                    api.close()
+        with self._reading:
+            try:
+                return self._connect().get(path)
+            except ApiError as error:
+                if error.status == http.HTTPStatus.NOT_FOUND:
+                    return None
+            except (OSError, http.client.HTTPException):
+                self._reader = None  # a recreated cluster has another port and other keys
         return super().read(path)
+
+    def _connect(self) -> Api:
+        """Returns the client for reads, which is kept because a TLS handshake costs more."""
+        if self._reader is None:
+            if (found := state.read(self.directory)) is None:
+                raise ConnectionError(f"the cluster {self.name!r} does not run")
+            keys = self.directory / "pki"
+            token = (keys / "admin.token").read_text()
+            self._reader = Api("127.0.0.1", found.port, keys / "ca.crt", token)
+            weakref.finalize(self, self._reader.close)
+        return self._reader
 
     def load_image(self, archive: Path, reference: str) -> bool:
         image = oci.Layout(archive).find(reference)

@@ -3,7 +3,7 @@
 Each claim gets a sparse file with XFS, which is mounted through a loop device and given to
 Kubernetes as a `local` volume. So `fsGroup` works (hostPath volumes ignore it), a full disk returns
 a real ENOSPC, and volumes are really expanded online (ext4 would need CAP_SYS_RESOURCE for that).
-The provisioner reconciles twice a second, and keeps no state other than the files.
+The provisioner reconciles after each change of a claim or a volume. Its only state is the files.
 
 A claim is provisioned once the scheduler has chosen its node (`WaitForFirstConsumer`).
 """
