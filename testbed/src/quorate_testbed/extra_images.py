@@ -1,11 +1,12 @@
 """Images that only a few tests need: the product of another commit, and a Java program.
 
-Unlike those of `images`, they are built in a folder of the test each time.
+Those of a commit never change, and are kept in the cache. The Java image is built each time.
 """
 
 import os
 import shutil
 import sys
+import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -29,14 +30,18 @@ def load_release(
     run(["git", "archive", f"--output={archive}", revision], directory=paths.REPOSITORY)
     run(["tar", "-xf", archive, "-C", source])
     for name in names:
-        context = folder / name / "context"
-        run(
-            [sys.executable, "-m", "quorate_testbed", "context", name, context],
-            environment={**os.environ, "PYTHONPATH": str(source / "testbed" / "src")},
-            timeout_s=BUILD_S,
-        )
-        dockerfile = source / images.IMAGES[name].dockerfile
-        _build_and_load(f"quorate-{name}:{revision}", dockerfile, context, target)
+        tag = f"quorate-{name}:{revision}"
+        key = paths.hash_files([archive], folder, tag, base.name())
+        layout = paths.cache() / "images" / f"release-{key}"
+        if cluster.provider_name() == "kind" or not layout.exists():  # Docker has its own cache
+            context = folder / name / "context"
+            run(
+                [sys.executable, "-m", "quorate_testbed", "context", name, context],
+                environment={**os.environ, "PYTHONPATH": str(source / "testbed" / "src")},
+                timeout_s=BUILD_S,
+            )
+            _build(tag, source / images.IMAGES[name].dockerfile, context, layout)
+        target.load_image(layout, f"{images.REGISTRY}/{tag}")
     return source
 
 
@@ -54,19 +59,22 @@ def load_java(
     run(
         ["jlink", "--add-modules", JAVA_MODULES, "--output", context / "runtime"], timeout_s=BUILD_S
     )
-    _build_and_load(JAVA, paths.REPOSITORY / "testbed/java/Dockerfile", context, target)
+    _build(JAVA, paths.REPOSITORY / "testbed/java/Dockerfile", context, folder / "layout")
+    target.load_image(folder / "layout", f"{images.REGISTRY}/{JAVA}")
 
 
-def _build_and_load(name: str, dockerfile: Path, context: Path, target: cluster.Cluster) -> None:
-    reference, layout = f"{images.REGISTRY}/{name}", context.with_name("layout")
+def _build(name: str, dockerfile: Path, context: Path, layout: Path) -> None:
+    """Builds an image in Docker's engine, or else in `layout`, which appears only when complete."""
     words = ("--tag", name, "--file", dockerfile, context)
-    with step(f"Build and load {name}"):
+    with step(f"Build {name}"):
         if cluster.provider_name() == "kind":
             run(["docker", "build", *words], timeout_s=BUILD_S)
-        else:
-            base.make()
-            options = ("--layers", "--isolation=chroot", "--network=host", "--pull-never")
-            base.buildah("bud", *options, "--build-arg", f"BASE={base.name()}", *words)
-            stored = f"oci:{layout}:{reference}"
+            return
+        base.make()
+        options = ("--layers", "--isolation=chroot", "--network=host", "--pull-never")
+        base.buildah("bud", *options, "--build-arg", f"BASE={base.name()}", *words)
+        layout.parent.mkdir(exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=layout.parent) as work:
+            stored = f"oci:{work}/layout:{images.REGISTRY}/{name}"
             base.buildah("push", "-q", *images.CHEAPLY, f"localhost/{name}", stored)
-        target.load_image(layout, reference)
+            Path(work, "layout").rename(layout)
