@@ -51,11 +51,17 @@ def runs_alone(item: pytest.Item) -> bool:
     return HERE in item.path.parents and (uses_operator or any(item.iter_markers("alone")))
 
 
+def uses_fixture_of_module(item: pytest.Item) -> bool:
+    return any(found[-1].scope == "module" for found in item._fixtureinfo.name2fixturedefs.values())
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Files with tests that run alone come last: by then the other shard has usually ended."""
-    last = {item.path for item in session.items if runs_alone(item)}
-    session.items.sort(key=lambda item: item.path in last)
+    """Tests that run alone come last: by then the other shard has usually ended. One that shares a
+    fixture with the other tests of its file takes them along."""
+    alone = set(filter(runs_alone, session.items))
+    files = {item.path for item in alone if uses_fixture_of_module(item)}
+    session.items.sort(key=lambda item: item in alone or item.path in files)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

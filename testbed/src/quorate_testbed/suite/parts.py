@@ -136,7 +136,7 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
     )
     python = Python.BROKERS if name in WITH_BROKERS else Python.NOTHING
     needs = NEEDS.get(name, (native.require,))
-    if tier is not Tier.FULL and name in WITH_CLIENTS:
+    if (tier is not Tier.FULL and name in WITH_CLIENTS) or (name, tier) == ("kubernetes", Tier.ALL):
         python |= Python.TESTS
     if tier is Tier.TEST:
         needs = tuple(

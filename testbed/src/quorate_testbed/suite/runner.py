@@ -15,7 +15,7 @@ import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -146,7 +146,8 @@ class Runner:
             place = self._set_up(part)
             with contextlib.ExitStack() as stack:
                 if part.shares_cluster:
-                    place = Place(variables=stack.enter_context(self._cluster.use()))
+                    variables = {**place.variables, **stack.enter_context(self._cluster.use())}
+                    place = replace(place, variables=variables)
                 failed = self._run_commands(part, place, log, durations)
         except SET_UP_ERRORS as error:
             with log.open("a", encoding="utf-8") as output:

@@ -46,7 +46,7 @@ _FOLDERS = {
 _BESIDE = {
     f"tests/kube/test_{name}.py"
     for name in (
-        *("access", "admission", "backups", "data_path", "full_disk", "name_conflicts"),
+        *("access", "admission", "backups", "data_path", "name_conflicts"),
         *("operator_resilience", "processors", "refused_pods", "secure", "tokens"),
         *("previous_release", "status_replay"),
     )
