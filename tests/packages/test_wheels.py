@@ -148,10 +148,19 @@ def install_as_the_readme_says(folder: pathlib.Path, source: str, *variables: st
     return folder / "quorate" / "bin"
 
 
+def install_dependencies(environment: pathlib.Path) -> None:
+    """Installs the broker's dependencies from wheels. pip would read the index for a minute."""
+    run(sys.executable, "-m", "venv", "--without-pip", environment, folder=paths.REPOSITORY)
+    words = ("install", "-q", "--python", environment, "--only-binary=:all:")
+    run(binaries.uv(), "pip", *words, "-r", "broker/pyproject.toml", folder=paths.REPOSITORY)
+
+
 @pytest.mark.parametrize("source", [pytest.param("clone", marks=pytest.mark.full), "git"])
 def test_the_readme_installs_a_working_broker_without_rust(
     tmp_path: pathlib.Path, source: str
 ) -> None:
+    if source == "git":
+        install_dependencies(tmp_path / "quorate")
     (path := tmp_path / "path").mkdir()
     (path / "git").symlink_to(shutil.which("git"))
     printed = check_broker(install_as_the_readme_says(tmp_path, source, f"PATH={path}"), tmp_path)

@@ -38,7 +38,7 @@ def run(folder: pathlib.Path, test: str) -> str:
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-p", "pytest_quorate.plugin", "--tb=short"],
         cwd=folder,
-        env=os.environ | {"PYTHONPATH": source},
+        env=os.environ | {"PYTHONPATH": source, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
         capture_output=True,
         text=True,
         timeout=300,

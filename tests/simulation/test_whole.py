@@ -98,35 +98,26 @@ def test_every_seed_of_the_layer_transactions_has_transactional_producers() -> N
 
 _TRACES = """
 import gc, sys
+from quorate_broker.node.broker import Broker
 from quorate_testkit.broker.simulation.layers import WHOLE
+from quorate_testkit.broker.simulation.whole.run import WholeSimulation
 if sys.argv[1] == "2":  # other addresses, and a collector that is about to run
     junk = [bytearray(number % 3_001) for number in range(20_000)]
     del junk[::2]
     gc.set_threshold(100, 2, 2)
 print([WHOLE.run(seed, None).trace for seed in (2, 6)])
-"""
-
-
-def test_no_seed_depends_on_hashes_addresses_or_the_collector(
-    printed_by_hash_seed: Callable[[str], set[str]],
-) -> None:
-    assert len(printed_by_hash_seed(_TRACES)) == 1
-
-
-_LEFT = """
-import gc
-from quorate_broker.node.broker import Broker
-from quorate_testkit.broker.simulation.layers import WHOLE
-from quorate_testkit.broker.simulation.whole.run import WholeSimulation
-WHOLE.run(6, None)
 gc.collect()
 print([type(one) for one in gc.get_objects() if isinstance(one, (WholeSimulation, Broker))])
 """
 
 
-def test_a_run_leaves_nothing_in_memory(printed_by_hash_seed: Callable[[str], set[str]]) -> None:
-    """Thousands of them run in one process. This one has its own: others leave log records."""
-    assert printed_by_hash_seed(_LEFT) == {"[]\n"}
+def test_a_run_leaves_nothing_in_memory_and_depends_on_no_hash_address_or_collection(
+    printed_by_hash_seed: Callable[[str], set[str]],
+) -> None:
+    """Thousands of runs share a process. These have their own, since others leave log records."""
+    printed = printed_by_hash_seed(_TRACES)
+    assert len(printed) == 1
+    assert printed.pop().splitlines()[-1] == "[]"
 
 
 def test_the_seeds_draw_every_cluster_size_and_mixed_replication_factors() -> None:

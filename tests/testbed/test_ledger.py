@@ -41,6 +41,7 @@ def run(directory: Path, commit: str) -> int:
         commit,
     )
     command = [sys.executable, "-m", "pytest", "-q", "-c", directory / "pytest.ini", *plugin]
+    command.append("--disable-plugin-autoload")
     return subprocess.run(command, cwd=directory, capture_output=True, check=False).returncode
 
 

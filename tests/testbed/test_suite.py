@@ -135,7 +135,7 @@ def part_with(folder: Path, source: str, *options: str, track: Track = Track.SER
     (folder / "tests").mkdir()
     (folder / "tests" / "test_some.py").write_text(source)
     (folder / "pytest.ini").write_text("[pytest]\n")
-    plugin = ("-p", "quorate_testbed.suite.plugin")
+    plugin = ("--disable-plugin-autoload", "-p", "timeout", "-p", "quorate_testbed.suite.plugin")
     return Part("some", Tier.TEST, track, 60, (*plugin, *options, str(folder)))
 
 
