@@ -254,7 +254,6 @@ class Connect:
             return None
 
 
-@pytest.mark.full
 def test_kafka_connect_copies_each_line_once_while_brokers_are_killed(
     three: Cluster, connect_jars: pathlib.Path, tmp_path: pathlib.Path
 ) -> None:
