@@ -152,6 +152,7 @@ def test_failover_needs_no_operator_and_one_that_comes_back_only_reports(
     assert operator.applied(three) == {"PodDisruptionBudget three-broker"}, "there and back"
 
 
+@pytest.mark.full
 def test_without_a_quorum_there_is_no_leader_and_no_write_succeeds_until_brokers_return(
     three: BrokerCluster,
 ) -> None:

@@ -47,6 +47,7 @@ def test_three_empty_brokers_form_one_cluster_with_one_leader(three: BrokerClust
     ]
 
 
+@pytest.mark.full
 def test_three_empty_brokers_started_one_by_one_form_one_cluster_once_all_are_up(
     late: BrokerCluster,
 ) -> None:
@@ -92,6 +93,7 @@ def test_three_empty_brokers_started_one_by_one_form_one_cluster_once_all_are_up
 
 
 @pytest.mark.alone
+@pytest.mark.full
 def test_a_broker_with_the_volume_of_another_cluster_is_kept_out_and_the_others_go_on(
     late: BrokerCluster,
 ) -> None:

@@ -10,6 +10,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import pytest
+
 from quorate_testbed import install, kube
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import BrokerCluster, Operator
@@ -71,6 +73,7 @@ def evaluate(kubectl: kube.Kubectl, pod: str, module: ModuleType, expression: st
     return json.loads(said.splitlines()[-1])
 
 
+@pytest.mark.full
 def test_pods_are_idle_and_hold_no_connections_after_their_clients_have_left(
     three: BrokerCluster, operator: Operator
 ) -> None:

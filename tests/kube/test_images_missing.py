@@ -14,7 +14,8 @@ def uids(three: BrokerCluster) -> set[str]:
     return {pod["metadata"]["uid"] for pod in three.pods("broker")}
 
 
-@pytest.mark.parametrize("version", [MISSING, pytest.param(TOO_OLD, marks=pytest.mark.full)])
+@pytest.mark.full
+@pytest.mark.parametrize("version", [MISSING, TOO_OLD])
 def test_an_image_that_cannot_run_stops_one_broker_only_until_it_is_restored(
     three: BrokerCluster, version: str
 ) -> None:

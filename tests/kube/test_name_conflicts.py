@@ -1,5 +1,7 @@
 """What others have made under names that a cluster wants stays theirs, and nothing else waits."""
 
+import pytest
+
 from quorate_testbed import kube, product
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import BrokerCluster, Json
@@ -41,6 +43,7 @@ def look(kubectl: kube.Kubectl) -> dict[str, Json]:
     return found
 
 
+@pytest.mark.full
 def test_foreign_objects_are_left_alone_and_the_cluster_goes_on_once_they_are_gone(
     kubectl: kube.Kubectl, api: product.Api
 ) -> None:

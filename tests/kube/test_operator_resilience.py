@@ -50,6 +50,7 @@ def test_any_text_arrives_and_a_refused_setting_with_it_is_reported(
     eventually(reported, deadline_s=MADE_S, what="the refused setting in the status")
 
 
+@pytest.mark.full
 def test_five_brokers_of_which_three_are_schedulable_can_be_scaled_to_three(
     kubectl: kube.Kubectl, api: product.Api
 ) -> None:
