@@ -645,7 +645,7 @@ def test_the_same_seed_is_the_same_run():
     assert (world.report.trace, world.trace.checksum) == outcome(QUICK[0])[1:]
 
 
-@pytest.mark.parametrize("hangs", ["leader", "follower"])
+@pytest.mark.parametrize("hangs", ["leader", pytest.param("follower", marks=pytest.mark.full)])
 def test_a_broker_that_hangs_is_shown_as_not_ready_in_time_also_where_all_was_quiet(hangs):
     with without_logging():
         world = Quiet(1)

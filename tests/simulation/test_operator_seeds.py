@@ -14,8 +14,7 @@ from quorate_testkit.operator.simulation import loop, world
 from quorate_testkit.operator.simulation.batch import ENOUGH, Batch, run_seed
 from quorate_testkit.virtual_loop import Standstill
 
-SHORT, ROWS = 2, 10
-"""The rows after the first `SHORT` run with the long tests."""
+ROWS = 10
 MANY = 2_000
 FOUND = {
     52: "a newer leader left the status with the only broker that had reported it",
@@ -40,8 +39,7 @@ def batch(seeds: range) -> Batch:
     "row",
     [
         pytest.param(0, marks=pytest.mark.quick),
-        *range(1, SHORT),
-        *(pytest.param(row, marks=pytest.mark.full) for row in range(SHORT, ROWS)),
+        *(pytest.param(row, marks=pytest.mark.full) for row in range(1, ROWS)),
     ],
 )
 def test_no_law_is_broken_and_all_comes_to_rest(row):

@@ -8,7 +8,7 @@ import pytest
 from quorate_broker.core.log.recovery import recovery
 from quorate_testkit.broker.simulation.batch import CORE, Layer, Outcome, run_twice
 
-SHORT, ROWS = 3, 8
+SHORT, ROWS = 2, 8
 """The rows of seeds in `make test-all`, and in `make test-full`."""
 SEEDS_PER_ROW = 25
 TWICE = 8

@@ -45,8 +45,9 @@ YESTERDAY_MS = SystemClock().wall_ms() - 86_400_000
 
 
 def case(version: str, *others: str) -> Any:
-    """A release needs a build of its native extension, so those in the middle are long tests."""
-    is_long = version in (*repository.RELEASES[1:-1], *LATER)
+    """A release needs a build of its native extension, so the versions between the first and the
+    last of `RELEASES` are long tests."""
+    is_long = version in (*repository.RELEASES[1:-1], *LATER, BETWEEN_RELEASES)
     return pytest.param(version, *others, marks=[pytest.mark.full] if is_long else [])
 
 
@@ -250,7 +251,12 @@ def test_what_a_released_version_stored_opens_whole(
         cluster.stop()
 
 
-@pytest.fixture(params=list(map(case, (*repository.RELEASES, *LATER))))
+@pytest.fixture(
+    params=[
+        pytest.param(FIRST, marks=pytest.mark.full),
+        *map(case, (*repository.RELEASES[1:], *LATER)),
+    ]
+)
 def mixed(
     request: pytest.FixtureRequest,
     make_cluster: Callable[..., Cluster],
