@@ -58,8 +58,8 @@ def uses_fixture_of_module(item: pytest.Item) -> bool:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Tests that run alone come last: by then the other shard has usually ended. One that shares a
-    fixture with the other tests of its file takes them along. Before that, the tests that need
-    the three shared brokers come last, since idle brokers use CPU time too."""
+    fixture with the other tests of its file takes them along. In both groups, the tests that need
+    the three shared brokers follow the others, since idle brokers use CPU time too."""
     alone = set(filter(runs_alone, session.items))
     files = {item.path for item in alone if uses_fixture_of_module(item)}
     session.items.sort(
