@@ -24,8 +24,7 @@ class Access:
         raise NotImplementedError
 
     def kubectl(self, *args: str, stdin: str | None = None, timeout_s: float = 120) -> str:
-        command = self._command("kubectl", *args)
-        return run(command, environment=os.environ | GO_RUNTIME, stdin=stdin, timeout_s=timeout_s)
+        return self._run("kubectl", *args, stdin=stdin, timeout_s=timeout_s)
 
     def read(self, path: str) -> dict[str, Any] | None:
         try:
@@ -37,8 +36,7 @@ class Access:
         return found
 
     def helm(self, *args: str, timeout_s: float = 300) -> str:
-        command = self._command("helm", *args)
-        return run(command, environment=os.environ | GO_RUNTIME, timeout_s=timeout_s)
+        return self._run("helm", *args, timeout_s=timeout_s)
 
     def nodes(self) -> list[str]:
         listed = self.kubectl("get", "nodes", "--output=jsonpath={.items[*].metadata.name}")
@@ -77,6 +75,10 @@ class Access:
             finally:
                 process.terminate()
                 process.wait()
+
+    def _run(self, tool: str, *args: str, stdin: str | None = None, timeout_s: float) -> str:
+        command = self._command(tool, *args)
+        return run(command, environment=os.environ | GO_RUNTIME, stdin=stdin, timeout_s=timeout_s)
 
     def _command(self, tool: str, *args: str) -> list[str]:
         return [str(binaries.tool(tool)), "--kubeconfig", str(self.kubeconfig_path), *args]
