@@ -57,8 +57,8 @@ def uses_fixture_of_module(item: pytest.Item) -> bool:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Tests that run alone come last: by then the other shard has usually ended. One that shares a
-    fixture with the other tests of its file takes them along. In both groups, the tests that need
+    """Tests that run alone come last: by then the other shard has usually ended. If such a test
+    uses a fixture with module scope, its whole file comes last. In both groups, the tests that need
     the three shared brokers follow the others, since idle brokers use CPU time too."""
     alone = set(filter(runs_alone, session.items))
     files = {item.path for item in alone if uses_fixture_of_module(item)}

@@ -114,7 +114,7 @@ print([type(one) for one in gc.get_objects() if isinstance(one, (WholeSimulation
 def test_a_run_leaves_nothing_in_memory_and_depends_on_no_hash_address_or_collection(
     printed_by_hash_seed: Callable[[str], set[str]],
 ) -> None:
-    """Thousands of runs share a process. These have their own, since others leave log records."""
+    """Thousands of runs share a process. This test starts new ones: pytest keeps log records."""
     printed = printed_by_hash_seed(_TRACES)
     assert len(printed) == 1
     assert printed.pop().splitlines()[-1] == "[]"

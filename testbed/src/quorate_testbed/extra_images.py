@@ -1,6 +1,6 @@
 """Images that only a few tests need: the product of another commit, and a Java program.
 
-Those of a commit never change, and are kept in the cache. The Java image is built each time.
+The images of a commit never change, and are cached. The Java image is built each time.
 """
 
 import os

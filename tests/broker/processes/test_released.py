@@ -45,8 +45,8 @@ YESTERDAY_MS = SystemClock().wall_ms() - 86_400_000
 
 
 def case(version: str, *others: str) -> Any:
-    """A release needs a build of its native extension, so the versions between the first and the
-    last of `RELEASES` are long tests."""
+    """Marks every version as a long test, except the first and the last of `RELEASES`. Most
+    versions need a build of their own native extension."""
     is_long = version in (*repository.RELEASES[1:-1], *LATER, BETWEEN_RELEASES)
     return pytest.param(version, *others, marks=[pytest.mark.full] if is_long else [])
 

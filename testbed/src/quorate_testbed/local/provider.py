@@ -102,7 +102,7 @@ class LocalCluster(access.Access):
         return super().read(path)
 
     def _connect(self) -> Api:
-        """Returns the client for reads, which is kept because a TLS handshake costs more."""
+        """Returns the shared API client. A new TLS handshake would cost more than a read."""
         if self._reader is None:
             if (found := state.read(self.directory)) is None:
                 raise ConnectionError(f"the cluster {self.name!r} does not run")
