@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import pathlib
 import re
 
@@ -48,7 +47,7 @@ def test_elections_a_lost_quorum_and_a_slow_disk_are_in_the_log(tmp_path: pathli
         )
         (third,) = cluster.nodes.keys() - {first, second}
 
-        trouble.write_text(json.dumps({"sync_s": 1.1}))
+        sabotage.Trouble(sync_s=1.1).write(trouble)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})
         producer.produce(TOPIC, b"v", partition=0)
         wait_for(cluster, second, r"Disk is slow: a sync of \S+ \S* ?(has taken|took) \d")

@@ -1,7 +1,6 @@
 """Topics with `write.caching=true` on real brokers, with a real client."""
 
 import contextlib
-import json
 
 import confluent_kafka
 import pytest
@@ -84,7 +83,7 @@ def test_records_are_acknowledged_and_read_while_no_disk_syncs(tmp_path, make_cl
         for topic in TOPICS:
             writer.send(topic)
             assert writer.flush(topic) == 0
-        trouble.write_text(json.dumps({"sync_s": 600}))
+        sabotage.Trouble(sync_s=600).write(trouble)
         eventually(lambda: not is_acknowledged("synced"), "syncs that hang")
         for _ in range(5):
             writer.send("cached")

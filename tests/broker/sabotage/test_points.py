@@ -8,6 +8,7 @@ import os
 import pathlib
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -125,7 +126,7 @@ def test_an_operation_fails_for_as_long_as_the_file_says_so(tmp_path: pathlib.Pa
     disk = disk_of(tmp_path, QUORATE_SABOTAGE=str(trouble))
     handle = disk.open(str(tmp_path / "node.json"), create=True)
     disk.sync(handle)
-    trouble.write_text('{"fails": ["sync"]}')
+    sabotage.Trouble(fails=("sync",)).write(trouble)
     with pytest.raises(OSError, match="as the test wishes") as failed:
         disk.sync(handle)
     assert failed.value.errno == errno.EIO
@@ -140,12 +141,28 @@ def test_the_wall_clock_is_off_by_what_the_file_says(tmp_path: pathlib.Path) -> 
     trouble = tmp_path / "trouble"
     clock = sabotage.SabotagedClock(sabotage.Saboteur({"QUORATE_SABOTAGE": str(trouble)}))
     before = clock.wall_ms()
-    trouble.write_text('{"wall_ms": -3600000}')
+    sabotage.Trouble(wall_ms=-3_600_000).write(trouble)
     assert clock.wall_ms() < before - 3_500_000
     monotonic = clock.monotonic_ms()
     trouble.unlink()
     assert clock.wall_ms() >= before
     assert clock.monotonic_ms() >= monotonic
+
+
+def test_a_broker_reads_whole_faults_while_a_test_changes_them(tmp_path: pathlib.Path) -> None:
+    file, slow = tmp_path / "trouble", sabotage.Trouble(sync_s=1)
+    saboteur = sabotage.Saboteur({sabotage.TROUBLE: str(file)})
+
+    def change() -> None:
+        for _ in range(500):
+            slow.write(file)
+            file.unlink()
+
+    with ThreadPoolExecutor() as threads:
+        changing = threads.submit(change)
+        while not changing.done():
+            assert saboteur.trouble in (slow, sabotage.Trouble())
+        changing.result()
 
 
 def test_a_production_start_refuses_a_crash_point_with_a_message(tmp_path: pathlib.Path) -> None:

@@ -78,6 +78,12 @@ class Trouble(msgspec.Struct, frozen=True):
     wall_ms: int = 0
     """Offset of the wall clock."""
 
+    def write(self, file: pathlib.Path) -> None:
+        """Replaces the file in one step, because a running broker may read it at any moment."""
+        new = file.with_name(f"{file.name}.new")
+        new.write_bytes(msgspec.json.encode(self))
+        new.replace(file)
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Point:
@@ -222,13 +228,13 @@ class Saboteur:
             return self._trouble
         try:
             facts = os.stat(self._trouble_file)
-        except FileNotFoundError:
+            version = (facts.st_mtime_ns, facts.st_ino)
+            if version != self._read_at:
+                content = pathlib.Path(self._trouble_file).read_bytes()
+                self._trouble = msgspec.json.decode(content, type=Trouble)
+                self._read_at = version
+        except FileNotFoundError:  # a test may also remove the file between the two calls
             return Trouble()
-        version = (facts.st_mtime_ns, facts.st_ino)
-        if version != self._read_at:
-            content = pathlib.Path(self._trouble_file).read_bytes()
-            self._trouble = msgspec.json.decode(content, type=Trouble)
-            self._read_at = version
         return self._trouble
 
     def unlisted(self, what: str) -> None:

@@ -21,8 +21,6 @@ import urllib.request
 from collections.abc import Sequence
 from typing import Any
 
-import msgspec
-
 from quorate_testkit.broker import repository, usage
 from quorate_testkit.broker.chaos.disks import Disks
 from quorate_testkit.broker.chaos.network import (
@@ -170,9 +168,7 @@ class Machines:
 
     def trouble(self, node_id: int, trouble: Trouble) -> None:
         """From now on, `sabotage` applies these faults to the node's disk and clock."""
-        written = self.folder / f"node-{node_id}.trouble.new"
-        written.write_bytes(msgspec.json.encode(trouble))
-        written.rename(self._trouble(node_id))
+        trouble.write(self._trouble(node_id))
 
     def lose_power_at_heal(self, node_id: int) -> None:
         """Makes `heal` drop all unsynced data and restart the process, as after a disk failure."""
