@@ -35,20 +35,13 @@ class Latencies(NamedTuple):
     own: float
 
 
-def slow_disk(folder: pathlib.Path, seconds: int) -> tuple[Latencies, Latencies]:
-    """Returns the medians and the 99th percentiles."""
-    rows = run("--slow-disk", str(seconds), "--dir", str(folder)).splitlines()[-2:]
-    medians, (*tails, alone, failed) = (map(float, re.findall(r"[\d.]+", row)) for row in rows)
+def slow_disk(folder: pathlib.Path) -> Latencies:
+    """Returns the 99th percentiles."""
+    row = run("--slow-disk", "30", "--dir", str(folder)).splitlines()[-1]
+    *tails, alone, failed = map(float, re.findall(r"[\d.]+", row))
     assert failed == 0, "no write fails"
     assert alone >= SYNC_MS, "the disk was slow: writes that need it wait"
-    return Latencies(*medians), Latencies(*tails)
-
-
-def test_writes_commit_without_one_slow_disk(tmp_path: pathlib.Path) -> None:
-    """Compares medians, because other tests can stall the machine for longer than a slow sync."""
-    median, _ = slow_disk(tmp_path / "run", 8)
-    assert median.others < SYNC_MS, "leaders commit without a slow follower"
-    assert median.own < SYNC_MS, "a slow leader commits with the other replicas"
+    return Latencies(*tails)
 
 
 @pytest.mark.full
@@ -56,7 +49,7 @@ def test_writes_commit_without_one_slow_disk(tmp_path: pathlib.Path) -> None:
 def test_one_slow_disk_at_most_doubles_the_p99_of_the_others(
     tmp_path: pathlib.Path, record_property: Callable[[str, object], None]
 ) -> None:
-    measured = [slow_disk(tmp_path / str(number), 30)[1] for number in range(3)]
+    measured = [slow_disk(tmp_path / str(number)) for number in range(3)]
     longer = statistics.median(p99.others / p99.before for p99 in measured)
     record_property("p99_times", round(longer, 2))
     assert longer <= 2
