@@ -48,7 +48,8 @@ class Brokers(AdminApi):
         self._until_closed = contextlib.ExitStack()
         reserved = free_ports.reserved_options(count, with_registry=True)
         options = self._until_closed.enter_context(reserved)
-        self._settings = [f"{key}={value}" for key, value in {**QUICK_SETTINGS, **settings}.items()]
+        chosen = {**QUICK_SETTINGS, **settings}
+        self._settings = [plan.FORMS_AT_ONCE, *(f"{key}={value}" for key, value in chosen.items())]
         nodes = plan.nodes(options, folder)
         super().__init__({node.node_id: node for node in nodes})
         self.bootstrap_servers = plan.bootstrap(options)

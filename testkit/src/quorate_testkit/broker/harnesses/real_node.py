@@ -49,7 +49,8 @@ class RealNode:
             sasl = f'protocol = "SASL_PLAINTEXT"\nsasl.enabled.mechanisms = "{mechanism}"'
             text = planned.config_file.read_text()
             planned.config_file.write_text(text.replace('authentication = "none"', sasl))
-        settings = config.load(planned.config_file, {}, (KEEP_OLD_RECORDS, LONG_LEASE, *overrides))
+        defaults = plan.FORMS_AT_ONCE, KEEP_OLD_RECORDS, LONG_LEASE
+        settings = config.load(planned.config_file, {}, (*defaults, *overrides))
         self.port = options.port
         self.stop = asyncio.Event()
         environment = system_environment(settings, SystemClock(), random.Random(1), OsDisk())
