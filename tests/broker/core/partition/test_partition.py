@@ -11,6 +11,8 @@ import pytest
 
 from quorate_broker.core.log.errors import CorruptLogError
 from quorate_broker.core.partition.partition import ROUND_MS, AppendResult, Partition
+from quorate_broker.core.partition.replica import CorruptReplica, ReplacedReplica
+from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.messages import (
     Append,
     AppendReply,
@@ -286,6 +288,16 @@ async def test_an_internal_error_fences_the_replica_and_fails_its_waiters(
         assert not partition.is_leader
         assert failure(waiting).retriable
     assert caplog.text.count("internal error, replica stopped") == 1
+
+
+@pytest.mark.parametrize("cause", [OSError, CorruptReplica, ReplacedReplica, ContradictionError])
+async def test_a_known_cause_of_a_failure_is_not_logged_as_an_internal_error(
+    cause: type[Exception], caplog: pytest.LogCaptureFixture
+) -> None:
+    async with running() as harness:
+        harness.partition().fail(cause())
+        assert [type(error) for error in harness.failures] == [cause]
+    assert "internal error" not in caplog.text
 
 
 async def test_a_waiter_limits_the_deadline_of_the_next_tick() -> None:

@@ -37,7 +37,7 @@ from quorate_broker.core.partition.effects import Effects
 from quorate_broker.core.partition.ports import Ports
 from quorate_broker.core.partition.ports import Traffic as Traffic
 from quorate_broker.core.partition.reading import PartitionReads, read_past_empty
-from quorate_broker.core.partition.replica import CorruptReplica, Replica
+from quorate_broker.core.partition.replica import CorruptReplica, ReplacedReplica, Replica
 from quorate_broker.core.partition.verifications import Verification, Verifications
 from quorate_broker.core.partition.waiters import AppendResult as AppendResult
 from quorate_broker.core.partition.waiters import (
@@ -662,7 +662,8 @@ class Partition(PartitionReads, PartitionControls):
         """Take this replica offline. The hosted state machine also calls this method on an
         error."""
         if self._replica.error is None:
-            if not isinstance(error, OSError | CorruptLogError | CorruptReplica):
+            causes = OSError, CorruptLogError, CorruptReplica, ReplacedReplica, ContradictionError
+            if not isinstance(error, causes):
                 log.error("%s: internal error, replica stopped", self.name, exc_info=error)
             self._replica.fail(error)
         self.report_failure()

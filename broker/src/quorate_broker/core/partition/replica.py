@@ -683,6 +683,10 @@ class CorruptReplica(Exception):
     """Bytes on disk differ from what was written."""
 
 
+class ReplacedReplica(Exception):
+    """The replica goes offline on purpose, so that another log can take its place."""
+
+
 def _find_corruption(log: Log, hard_state: HardState) -> str | None:
     if log.corrupt is not None:
         return log.corrupt

@@ -50,6 +50,7 @@ from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition import partition as partitions
 from quorate_broker.core.partition import snapshot
 from quorate_broker.core.partition.derived_state import DerivedState
+from quorate_broker.core.partition.replica import ReplacedReplica
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.messages import HardState, Peer
 from quorate_broker.interfaces.net.peers.peers import PeerLost
@@ -195,7 +196,7 @@ async def _revive(parts: BrokerComponents, partition: partitions.Partition) -> N
         return
     if own.has_anything and (own.last_term, own.last_index) >= (found.last_term, found.last_index):
         return
-    partition.fail(RuntimeError(f"it is being replaced with {found.path}"))
+    partition.fail(ReplacedReplica(f"it is being replaced with {found.path}"))
     if parts.disks.hard_state(partition.group).term < found.last_term:  # or the log is corrupt
         is_synced = asyncio.Event()
         parts.disks.put_hard_state(partition.group, HardState(found.last_term), is_synced.set)
