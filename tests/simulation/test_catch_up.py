@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from quorate_broker.core.partition.derived_state import DerivedState
-from quorate_testkit.broker.simulation import mutations
 from quorate_testkit.broker.simulation.layers import CATCH_UP
 
 MOST_SEEDS = 20
@@ -23,4 +22,4 @@ def test_a_range_whose_producers_are_ignored_is_caught(monkeypatch: pytest.Monke
         record_run(derived, msgspec.structs.replace(run, notable=run.notable[:1]), first_index)
 
     monkeypatch.setattr(DerivedState, "record_run", ignore_producers)
-    assert any(mutations.is_caught(CATCH_UP.run(seed, None)) for seed in range(MOST_SEEDS))
+    assert CATCH_UP.catches(range(MOST_SEEDS), "C: a range gives the producers")

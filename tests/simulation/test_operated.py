@@ -16,6 +16,7 @@ import asyncio
 import dataclasses
 import functools
 import json
+import logging
 import random
 import sys
 import time
@@ -618,7 +619,7 @@ class Quiet(Operated):
 
 
 def run(seed: int, write_line=None) -> Operated:
-    with without_logging():
+    with without_logging(up_to=logging.WARNING):
         world = Operated(seed)
         if write_line is not None:
             world.write_line = world.trace._write_line = write_line
@@ -647,7 +648,7 @@ def test_the_same_seed_is_the_same_run():
 
 @pytest.mark.parametrize("hangs", ["leader", pytest.param("follower", marks=pytest.mark.full)])
 def test_a_broker_that_hangs_is_shown_as_not_ready_in_time_also_where_all_was_quiet(hangs):
-    with without_logging():
+    with without_logging(up_to=logging.WARNING):
         world = Quiet(1)
         world.hangs = hangs
         world.run_to_end()

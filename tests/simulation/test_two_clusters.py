@@ -8,6 +8,7 @@ from quorate_broker.interfaces.client.network import Dialer
 from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
 from quorate_testkit.broker.harnesses.virtual_site import Site
+from quorate_testkit.broker.simulation.checkers import ViolationError
 
 
 @on_two_clusters(3, 1, native=True)
@@ -42,3 +43,16 @@ async def test_a_broker_signs_in_at_the_other_cluster(source: Site, target: Site
     target.cut_off(source)
     with pytest.raises(KafkaError, match="no connection"):
         await target.call(lambda _: dialer.open(there))
+
+
+def test_a_bug_that_a_broker_survives_and_logs_fails_the_run() -> None:
+    async def fail_replica(site: Site) -> None:
+        site.replicas("t")[1].fail(KeyError("a bug"))
+
+    @on_two_clusters()
+    async def story(source: Site, target: Site) -> None:
+        await source.create("t")
+        await source.call(lambda _: fail_replica(source))
+
+    with pytest.raises(ViolationError, match=r"(?s)t-0: internal error.*KeyError: 'a bug'"):
+        story()

@@ -129,6 +129,7 @@ def _replay(layer: str, seed: int) -> int:
     def print_line(line: str) -> None:
         _say(line + "\n")
 
+    logging.basicConfig(format="%(message)s")
     outcome = layers.LAYERS[layer].run(seed, print_line)
     _say(f"{repository.commit()} seed {seed}: {outcome.options}\n")
     if outcome.error:

@@ -388,9 +388,9 @@ def is_reconciling(status: Json) -> bool:
 
 
 @contextlib.contextmanager
-def without_logging() -> Iterator[None]:
-    """Disables the product's log, which nothing reads here."""
-    logging.disable(logging.CRITICAL)
+def without_logging(up_to: int = logging.CRITICAL) -> Iterator[None]:
+    """Disables the product's log up to this level. Only the errors of whole brokers are checked."""
+    logging.disable(up_to)
     try:
         yield
     finally:

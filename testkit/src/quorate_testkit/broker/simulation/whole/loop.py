@@ -13,6 +13,7 @@ import contextlib
 import functools
 import inspect
 import itertools
+import logging
 import traceback
 from collections.abc import Callable, Coroutine
 from typing import Any
@@ -49,6 +50,19 @@ class VirtualFuture(asyncio.Future[Any]):
         return self.number
 
 
+class _LoggedBugs(logging.Handler):
+    """A broker survives many of its bugs, and only logs their tracebacks. This handler reports them
+    to the broker's loop, like unhandled exceptions."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        loop = asyncio._get_running_loop()
+        if isinstance(loop, VirtualLoop) and (record.exc_info or record.exc_text):
+            loop.call_exception_handler({"message": f"a bug was logged: {self.format(record)}"})
+
+
+_LOGGED_BUGS = _LoggedBugs(logging.ERROR)
+
+
 class VirtualLoop(VirtualTimeLoop):
     """The event loop of one process.
 
@@ -72,8 +86,9 @@ class VirtualLoop(VirtualTimeLoop):
         self._readers: dict[int, Callable[[], None]] = {}
         self.after_turn: Callable[[], None] = _nothing
         self.troubles: list[str] = []
-        """The unhandled exceptions, each of which is a bug."""
+        """The unhandled and the logged exceptions, each of which is a bug."""
         self.set_exception_handler(self._trouble)
+        logging.getLogger("quorate_broker").addHandler(_LOGGED_BUGS)
 
     # -------------------------------------------------------------------- interface of asyncio
 

@@ -2,8 +2,8 @@
 
 The run continuously checks what clients receive (`history`), replicas after every turn of their
 process (`watch`), two versions in one cluster (`versions`), and that no process exits because of a
-bug or has an unhandled exception. At the end, every producer gets responses again, every replica
-has the data of its leader, and every acknowledged record can be read.
+bug, logs one, or has an unhandled exception. At the end, every producer gets responses again, every
+replica has the data of its leader, and every acknowledged record can be read.
 """
 
 from __future__ import annotations
