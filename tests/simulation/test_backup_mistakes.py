@@ -2,9 +2,11 @@
 
 import pytest
 
+from quorate_broker.core.wire import batch
 from quorate_testkit.broker.simulation.administration import backup_tasks as mistakes
 from quorate_testkit.broker.simulation.administration.run import draw_backup_mistakes
 from quorate_testkit.broker.simulation.backups import mutations
+from quorate_testkit.broker.simulation.backups.checks import StoredLog
 from quorate_testkit.broker.simulation.layers import BACKUP_MISTAKES
 
 MANY = 300
@@ -39,6 +41,13 @@ MUTATIONS = [
 @pytest.mark.parametrize("seed", range(max(len(mistakes.WHILE_RUNNING), len(mistakes.AFTERWARDS))))
 def test_backups_survive_each_kind_of_mistake(seed: int) -> None:
     assert BACKUP_MISTAKES.run(seed, None).error == ""
+
+
+def test_a_backup_has_no_record_before_a_start_within_a_batch() -> None:
+    data = batch.build(
+        [batch.Record(None, b"trimmed"), batch.Record(None, b"kept")], timestamp_ms=0
+    )
+    assert StoredLog(start=1, end=2, data=data).values() == {1: b"kept"}
 
 
 @pytest.mark.full

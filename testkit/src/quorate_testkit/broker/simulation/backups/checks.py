@@ -54,7 +54,7 @@ class StoredLog(NamedTuple):
             target = pending[header.producer_id] if header.is_transactional else found
             for record in batch.records(data):
                 target[header.base_offset + record.offset_delta] = bytes(record.value or b"")
-        return dict(sorted(found.items()))
+        return {offset: value for offset, value in sorted(found.items()) if offset >= self.start}
 
 
 class StoredBackup:
