@@ -138,7 +138,7 @@ class Broker:
             memory=resources.memory,
             conditions=self._view.conditions,
         )
-        self.context = NodeContext(parts, resources.authorizer)
+        self.context = NodeContext(parts, resources.authorizer, disk_space)
         self.users = Users(self.context, source)
         self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, disks)
         self._dns = DnsReadiness(parts, environment.resolves, self._view.has_java_clients)

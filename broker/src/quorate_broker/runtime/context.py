@@ -6,7 +6,6 @@ Read next: `broker`, which creates the components.
 
 from __future__ import annotations
 
-import shutil
 import typing
 import uuid
 
@@ -43,6 +42,7 @@ from quorate_broker.runtime.metadata import metadata_quorum
 from quorate_broker.runtime.replicas.leadership_transfer import Transfers
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.runtime.security.authentication import Authentication
+from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import config, waiting
 from quorate_broker.shared.clock import Clock, new_uuid
@@ -64,8 +64,11 @@ def _make_tokens(parts: BrokerComponents) -> Tokens:
 class NodeContext:
     """Gives the handlers of the Kafka API access to one broker."""
 
-    def __init__(self, parts: BrokerComponents, authorizer: Authorizer) -> None:
+    def __init__(
+        self, parts: BrokerComponents, authorizer: Authorizer, disk_space: DiskSpaceMonitor
+    ) -> None:
         self._parts = parts
+        self._disk_space = disk_space
         self.transfers = Transfers(parts.replica_manager, parts.peers, parts.leaders)
         self.groups = groups = GroupCoordinators(parts)
         self.coordinate, self.coordinate_all = groups.coordinate, groups.coordinate_all
@@ -190,8 +193,10 @@ class NodeContext:
         return await metadata_quorum.describe(self._parts)
 
     def disk_space(self) -> tuple[int, int]:
-        usage = shutil.disk_usage(self.settings.data_dir)
-        return usage.free, usage.total
+        space = self._disk_space
+        if not space.is_measured:
+            return -1, -1
+        return max(0, space.free_bytes - space.temporary_bytes), space.total_bytes
 
     async def end_transaction(
         self, topic_id: uuid.UUID, index: int, marker: TransactionMarker, version: int

@@ -53,6 +53,20 @@ async def test_a_disk_of_several_terabytes_has_the_default_reserve_of_one_gibiby
         assert single.parts.leaders.short == {1}
 
 
+async def test_clients_learn_the_last_measurement_also_while_the_disk_fails(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def fail(*_: object) -> int:
+        raise OSError(errno.EIO, "Input/output error")
+
+    async with running() as single:
+        fill(single.disk, 50 << 20)
+        assert await single.disk_space.measure()
+        monkeypatch.setattr(SimDisk, "free_bytes", fail)
+        assert not await single.disk_space.measure()
+        assert single.node.context.disk_space() == (50 << 20, single.disk.capacity)
+
+
 async def test_produce_is_refused_before_the_disk_is_full_and_reads_go_on() -> None:
     async with running(f"storage.min.free.bytes={RESERVE}") as single:
         _, partition = await single.topic("t", retention_ms="-1")

@@ -299,7 +299,10 @@ class Context(Protocol):
         """Return the replicas of the metadata log, as its leader sees them. Raises KafkaError."""
 
     def disk_space(self) -> tuple[int, int]:
-        """Return the free and total bytes of the data directory's file system."""
+        """Return the free and total bytes of the data directory's file system, as last measured.
+
+        Before the first measurement both are -1, which means "unknown" to Kafka's clients.
+        """
 
     # -- partitions
 

@@ -1,19 +1,10 @@
 """`quorate mirror check` between two clusters in virtual time."""
 
-import pytest
-
 from quorate_broker.core.metadata.mirrors import MirrorSpec, Source
 from quorate_broker.core.wire.messages import describe_log_dirs, fetch
 from quorate_broker.features.mirroring.migration.check import Check, Report
-from quorate_broker.runtime.context import NodeContext
 from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
 from quorate_testkit.broker.harnesses.virtual_site import Site
-
-
-@pytest.fixture(autouse=True)
-def disk_space(monkeypatch):
-    """A simulated machine has no data directory on the real disk."""
-    monkeypatch.setattr(NodeContext, "disk_space", lambda _: (1 << 30, 1 << 30))
 
 
 async def check(source: Site, target: Site, **spec) -> Report:

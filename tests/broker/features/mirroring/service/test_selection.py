@@ -15,7 +15,6 @@ from quorate_broker.features.mirroring.migration.check import Check
 from quorate_broker.features.mirroring.source import connecting
 from quorate_broker.interfaces.client.connection import KafkaConnection
 from quorate_broker.interfaces.client.gateway import Gateway
-from quorate_broker.runtime.context import NodeContext
 from quorate_testkit.broker.harnesses.mirror_link import Link
 from quorate_testkit.broker.harnesses.two_clusters import World, on_two_clusters
 from quorate_testkit.broker.harnesses.virtual_site import Site, advance, until
@@ -25,11 +24,6 @@ from quorate_testkit.broker.simulation.careers.virtual import VirtualStage
 AUTHORIZED = [f"{name}={value}" for name, value in AUTHORIZER.items()]
 USER = {"username": "copier", "password": "a-long-password"}
 TOPIC, GROUP = ResourceType.TOPIC, ResourceType.GROUP
-
-
-@pytest.fixture(autouse=True)
-def disk_space(monkeypatch):
-    monkeypatch.setattr(NodeContext, "disk_space", lambda _: (1 << 30, 1 << 30))
 
 
 @pytest.fixture
