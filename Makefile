@@ -53,7 +53,7 @@ release: setup ## Build wheels, images, charts, the manifest, SBOMs and checksum
 test: setup ## Run before a commit (about 15 minutes): lint, and unit, simulation, process, chaos and Kubernetes tests
 	@$(BED) test --tier test
 
-test-all: setup ## Run before a merge (40 to 60 minutes): the tests that `make test` omits, except the long ones
+test-all: setup ## Run before a merge (35 to 55 minutes): the tests that `make test` omits, except the long ones
 	@$(BED) test --tier test-all
 
 test-changed: setup ## Run the tests that the changes since main can affect, for two minutes [BASE=main]
