@@ -53,8 +53,8 @@ async def test_a_disk_of_several_terabytes_has_the_default_reserve_of_one_gibiby
         assert single.parts.leaders.short == {1}
 
 
-async def test_clients_learn_the_last_measurement_also_while_the_disk_fails(
-    monkeypatch: pytest.MonkeyPatch,
+async def test_failing_measurements_keep_the_last_sizes_and_are_logged_once_a_minute(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     def fail(*_: object) -> int:
         raise OSError(errno.EIO, "Input/output error")
@@ -63,8 +63,10 @@ async def test_clients_learn_the_last_measurement_also_while_the_disk_fails(
         fill(single.disk, 50 << 20)
         assert await single.disk_space.measure()
         monkeypatch.setattr(SimDisk, "free_bytes", fail)
-        assert not await single.disk_space.measure()
+        for _ in range(3):
+            assert not await single.disk_space.measure()
         assert single.node.context.disk_space() == (50 << 20, single.disk.capacity)
+        assert caplog.text.count("Free disk space cannot be read") == 1
 
 
 async def test_produce_is_refused_before_the_disk_is_full_and_reads_go_on() -> None:

@@ -141,10 +141,11 @@ async def test_expired_records_go_before_older_ones_that_are_still_wanted() -> N
         assert wanted.state.start_offset == 0
 
 
-async def test_nothing_goes_while_free_space_cannot_be_read(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
+async def test_nothing_goes_while_free_space_cannot_be_read() -> None:
+    operations: list[str] = []
+
     def unreadable(operation: str, path: str) -> int | None:
+        operations.append(operation)
         return errno.EIO if operation == "free_bytes" else None
 
     async with running(DROP) as single:
@@ -152,7 +153,7 @@ async def test_nothing_goes_while_free_space_cannot_be_read(
         await fill(partition, 50)
         single.disk.fault = unreadable
         single.disk_space.free_bytes = 0  # as before the first look
-        await single.until(lambda: caplog.text.count("Free disk space cannot be read") > 5)
+        await single.until(lambda: operations.count("free_bytes") > 5)
         assert partition.state.start_offset == 0
 
 

@@ -244,7 +244,7 @@ class DiskSpaceMonitor:
             async with self._measuring:
                 await self._disks.call(self._read_usage)
         except OSError as error:
-            log.warning("Free disk space cannot be read: %s", error)
+            self._report.log_failure(error)
             self.produce_gate.open()
             return False
         self.is_measured = True
@@ -327,7 +327,7 @@ class TemporarySpace:
 
 
 class _Report:
-    """Logs when disk space becomes low or returns to normal, at a limited rate."""
+    """Logs changes of the disk space and failed measurements, at a limited rate."""
 
     def __init__(self, clock: Clock, path: str, node_id: int) -> None:
         self._clock = clock
@@ -335,6 +335,11 @@ class _Report:
         self._node_id = node_id
         self._logged_short = False
         self._budget = LogRateLimit(4, 60_000)
+        self._failures = LogRateLimit(1, 60_000)
+
+    def log_failure(self, error: OSError) -> None:
+        if self._failures.take(self._clock.monotonic_ms()):
+            log.warning("Free disk space cannot be read: %s. Check the data volume", error)
 
     def log_change(self, disk_space: DiskSpaceMonitor) -> None:
         if disk_space.is_short == self._logged_short or not self._budget.take(
