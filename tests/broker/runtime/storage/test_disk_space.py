@@ -54,15 +54,12 @@ async def test_a_disk_of_several_terabytes_has_the_default_reserve_of_one_gibiby
 
 
 async def test_failing_measurements_keep_the_last_sizes_and_are_logged_once_a_minute(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    caplog: pytest.LogCaptureFixture,
 ) -> None:
-    def fail(*_: object) -> int:
-        raise OSError(errno.EIO, "Input/output error")
-
     async with running() as single:
         fill(single.disk, 50 << 20)
         assert await single.disk_space.measure()
-        monkeypatch.setattr(SimDisk, "free_bytes", fail)
+        single.disk.fault = lambda operation, _: errno.EIO if operation == "free_bytes" else None
         for _ in range(3):
             assert not await single.disk_space.measure()
         assert single.node.context.disk_space() == (50 << 20, single.disk.capacity)
