@@ -123,7 +123,7 @@ docs: setup ## Build the manual as a site with navigation and search, in build/d
 screenshots: setup ## Take screenshots of the dashboard in build/screenshots, and replace those in docs/images
 	@.venv/bin/python -m quorate_testbed.screenshots
 
-bench: setup ## Compare Quorate with Apache Kafka, in about 55 minutes: make bench [ARGUMENTS="--kind restarts"]
+bench: setup ## Compare Quorate with Apache Kafka, in about an hour: make bench [ARGUMENTS="--kind restarts"]
 	@.venv/bin/python bench/compare.py $(ARGUMENTS)
 
 bench-commits: setup ## Compare two commits: make bench-commits BASE=main~5 [HEAD=main; the default is the working tree]

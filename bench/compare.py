@@ -350,7 +350,8 @@ def measure_costs(chosen: argparse.Namespace, kind: str) -> None:
 
 def print_tables(made: Sequence[charts.Chart], found: Results) -> None:
     for chart in made:
-        print(f"\n{chart.title}\n{page.table(chart, tuple(found.header.versions))}")
+        columns = chart.columns or tuple(found.header.versions)
+        print(f"\n{chart.title}\n{page.table(chart, columns)}")
 
 
 def compare(chosen: argparse.Namespace) -> None:

@@ -35,6 +35,14 @@ SOCKETS = "sockets"
 RECORD_BYTES = 1024
 PARTITIONS = {1: 1, 3: 16}
 """The partition count for each number of brokers. Every broker has a replica of each partition."""
+IN_FLIGHT = 5
+"""The number of batches that a client sends ahead for a partition. One sync can cover them all."""
+MOST_BATCHES = 8_192
+"""A round of writes ends after this many batches, because one sync for each takes long."""
+FLUSHED = {"flush.messages": "1"}
+"""The topic settings with which Kafka syncs each batch before it acknowledges it."""
+CACHED = {"write.caching": "true"}
+"""The topic settings with which Quorate acknowledges a batch before it syncs it."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -17,6 +17,7 @@ from comparison.results import Results, Spread, spread
 Row = tuple[str, Mapping[str, Spread]]
 """A row's label, and the minimum, median and maximum of each system."""
 COUNTS = {1: "one broker", 3: "three brokers"}
+DISK = "disk"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -26,6 +27,8 @@ class Chart:
     title: str
     unit: str
     rows: tuple[Row, ...]
+    columns: tuple[str, ...] = ()
+    """The columns, if they are not the systems of the run."""
 
 
 def charts(found: Results) -> list[Chart]:
@@ -35,6 +38,9 @@ def charts(found: Results) -> list[Chart]:
         *(Chart(name, title, unit, _rows(found, rows)) for name, title, unit, rows in _EVERYDAY),
         Chart("write-cpu", "Broker CPU time for writes", "seconds per GB", _rows(found, _cpu)),
         Chart("write-rate", "Write throughput", "MB/s", _rows(found, _rate)),
+        Chart("write-synced", "Write throughput with syncs", "MB/s", _rows(found, _synced)),
+        _disk_limit(found),
+        Chart("write-cached", "Write throughput without syncs", "MB/s", _rows(found, _cached)),
         Chart("read-cpu", "Broker CPU time for reads", "seconds per GB", _rows(found, _read_cpu)),
         Chart("read-rate", "Read throughput", "MB/s", _rows(found, _read_rate)),
         Chart("latency", f"Latency at {rate} records/s", "ms", _rows(found, _latency)),
@@ -45,6 +51,18 @@ def charts(found: Results) -> list[Chart]:
         ),
     ]
     return [chart for chart in made if chart.rows]
+
+
+def _disk_limit(found: Results) -> Chart:
+    """Compares the first system's synced writes with the probe that ran right after them."""
+    system = next(iter(found.header.versions))
+    synced = dict(_rows(found, _synced))
+    rows = tuple(
+        (label, {system: synced[label][system], DISK: row[system]})
+        for label, row in _rows(found, _select(cases.PRODUCE, "disk_mb_per_s"))
+        if system in row
+    )
+    return Chart("write-limit", "Write throughput and the disk", "MB/s", rows, (system, DISK))
 
 
 Select = Callable[[Case], Mapping[str, str]]
@@ -85,6 +103,8 @@ def _select(kind: str, value: str) -> Select:
 
 
 _cpu, _rate = _select(cases.PRODUCE, "cpu_s_per_gb"), _select(cases.PRODUCE, "mb_per_s")
+_synced = _select(cases.PRODUCE, "synced_mb_per_s")
+_cached = _select(cases.PRODUCE, "cached_mb_per_s")
 _read_cpu, _read_rate = _select(cases.FETCH, "cpu_s_per_gb"), _select(cases.FETCH, "mb_per_s")
 _start, _gap = _select(cases.START, "seconds"), _select(cases.FAILOVER, "seconds")
 

@@ -1,13 +1,17 @@
-"""Syncs a file beside the brokers' data, to tell a stall of the disk from a stall of a broker."""
+"""Writes and syncs files beside the brokers' data, to show what the disk does without a broker."""
 
 from __future__ import annotations
 
 import contextlib
+import errno
+import fcntl
+import mmap
 import os
 import tempfile
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 INTERVAL_S = 0.02
 BLOCK = bytes(4096)
@@ -16,7 +20,7 @@ BLOCK = bytes(4096)
 @contextlib.contextmanager
 def probing() -> Iterator[list[float]]:
     """Yields a list that gets the duration of each sync in milliseconds. The syncs overwrite one
-    block, so they wait for nothing but the disk."""
+    block, so they tell a stall of the disk from a stall of a broker."""
     syncs_ms: list[float] = []
     ended = threading.Event()
 
@@ -39,3 +43,45 @@ def probing() -> Iterator[list[float]]:
         finally:
             ended.set()
             thread.join()
+
+
+def synced_rate(step_bytes: int, total_bytes: int, sync_s: float = 0, files: int = 1) -> float:
+    """Returns the MB/s at which the disk fills preallocated files side by side, with a sync after
+    each step. Each sync takes at least `sync_s`."""
+    steps = max(1, total_bytes // files // step_bytes)
+    with contextlib.ExitStack() as stack:
+        aligned = stack.enter_context(mmap.mmap(-1, step_bytes))
+        aligned.write(os.urandom(step_bytes))
+        handles = [stack.enter_context(_preallocated(steps * step_bytes)) for _ in range(files)]
+        os.sync()
+
+        def fill(handle: int) -> None:
+            for _ in range(steps):
+                _write_and_sync(handle, aligned, sync_s)
+
+        began_s = time.perf_counter()
+        with ThreadPoolExecutor(files) as threads:
+            list(threads.map(fill, handles))
+        return files * steps * step_bytes / (time.perf_counter() - began_s) / 1e6
+
+
+@contextlib.contextmanager
+def _preallocated(size: int) -> Iterator[int]:
+    """Yields a new file, which bypasses the page cache if its file system allows that."""
+    with tempfile.TemporaryFile() as file:
+        os.posix_fallocate(file.fileno(), 0, size)
+        try:
+            fcntl.fcntl(file, fcntl.F_SETFL, os.O_DIRECT)
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+        yield file.fileno()
+
+
+def _write_and_sync(handle: int, data: mmap.mmap, sync_s: float) -> None:
+    written = os.write(handle, data)
+    assert written == len(data), f"the disk took only {written} of {len(data)} bytes"
+    end_s = time.perf_counter() + sync_s
+    os.fdatasync(handle)
+    if (left_s := end_s - time.perf_counter()) > 0:
+        time.sleep(left_s)

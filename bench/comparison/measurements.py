@@ -82,7 +82,7 @@ class Running:
     ) -> None:
         self._system, self._scope, self._programs = system, scope, programs
         self._partitions = PARTITIONS[brokers]
-        self._in_flight = max(5, 5 * self._partitions // brokers)
+        self._in_flight = max(cases.IN_FLIGHT, cases.IN_FLIGHT * self._partitions // brokers)
         """The number of batches in flight. It equals five requests of Kafka's Java client."""
         self._topics = Topics(system.bootstrap, brokers)
         self._numbers = itertools.count(1)
@@ -124,13 +124,35 @@ class Running:
         return kinds[case.kind](case)
 
     def _measure_produce(self, case: Case) -> dict[str, float]:
+        """Writes with the system's own durability, and then with that of the other system."""
+        batch_bytes = case.batch_kib << 10
+        records = min(self._records, cases.MOST_BATCHES * batch_bytes // RECORD_BYTES)
+        values = self._write_new_topic(case, records, {})
+        if isinstance(self._system, systems.Kafka):
+            cached = values
+            synced = self._write_new_topic(case, records, cases.FLUSHED)
+        else:
+            synced = values
+            cached = self._write_new_topic(case, records, cases.CACHED)
+        replicas = self._partitions * case.brokers
+        step_bytes = cases.IN_FLIGHT * batch_bytes
+        disk_rate = disk_probe.synced_rate(step_bytes, records * RECORD_BYTES, files=replicas)
+        return values | {
+            "synced_mb_per_s": synced["mb_per_s"],
+            "cached_mb_per_s": cached["mb_per_s"],
+            "disk_mb_per_s": disk_rate / case.brokers,
+        }
+
+    def _write_new_topic(
+        self, case: Case, records: int, settings: Mapping[str, str]
+    ) -> dict[str, float]:
         topic = f"produce-{next(self._numbers)}"
-        self._topics.create(topic, self._partitions)
+        self._topics.create_all([topic], self._partitions, settings)
         # Flush the page cache, so that another system's data is not written during this load.
         os.sync()
         cpu_s = systems.cpu_seconds(self._system)
-        took_s = self._write(case.client, topic, self._records, case.batch_kib << 10)
-        values = self._values(took_s, cpu_s)
+        took_s = self._write(case.client, topic, records, case.batch_kib << 10)
+        values = self._values(records, took_s, cpu_s)
         self._topics.delete(topic)
         return values
 
@@ -139,7 +161,7 @@ class Running:
         brokers use in the same time, and the memory that the brokers touch for the first time."""
         pids, began_s = self._system.pids(), time.perf_counter()
         cpu_s, new_bytes = systems.cpu_seconds(self._system), -sum(map(usage.faulted_bytes, pids))
-        values = self._values(self._read(case.client), cpu_s)
+        values = self._values(self._records, self._read(case.client), cpu_s)
         new_bytes += sum(map(usage.faulted_bytes, pids))
         took_s, cpu_s = time.perf_counter() - began_s, systems.cpu_seconds(self._system)
         time.sleep(took_s)
@@ -180,10 +202,10 @@ class Running:
         self._topics.wait_in_sync(topic, 1)
         return {"seconds": gap_s}
 
-    def _values(self, took_s: float, cpu_s_before: float) -> dict[str, float]:
+    def _values(self, records: int, took_s: float, cpu_s_before: float) -> dict[str, float]:
         time.sleep(SETTLE_S)
         cpu_s = systems.cpu_seconds(self._system) - cpu_s_before
-        size = self._records * RECORD_BYTES
+        size = records * RECORD_BYTES
         return {
             "mb_per_s": size / took_s / 1e6,
             "cpu_s_per_gb": cpu_s / (size / 1e9),

@@ -13,6 +13,7 @@ from comparison.cases import (
     APPLICATIONS,
     COSTS,
     CROWDS,
+    IN_FLIGHT,
     JAVA,
     LIBRDKAFKA,
     LINKS,
@@ -83,6 +84,12 @@ NOTES = {
     " the bytes of record values in all replicas.",
     "write-cpu": "The figures are the total user and system CPU time of all brokers. The size in"
     " each row is the batch size.",
+    "write-synced": "Both systems sync a batch before they acknowledge it: Quorate by default, and"
+    " Apache Kafka with `flush.messages=1`.",
+    "write-limit": "`disk` is a program without a broker, a client or a network. It fills one file"
+    f" for each replica, and syncs after the {IN_FLIGHT} batches that a producer sends ahead.",
+    "write-cached": "Both systems acknowledge a batch from memory: Apache Kafka by default, and"
+    " Quorate with [`write.caching=true`](durability.md), which still syncs within 100 ms.",
     "latency": "The latency is measured from the time when a record was scheduled to be sent, so a"
     " stall counts for every record that it delays.",
     "start": "The brokers start with empty disks. The disks of Apache Kafka are formatted before"
@@ -144,7 +151,7 @@ def page(found: Results) -> str:
         if note := NOTES.get(chart.name):
             parts += [_fill(note), ""]
         parts += [f"![{chart.title}]({FOLDER}/{chart.name}.svg)", ""]
-        parts += [table(chart, tuple(header.versions)), ""]
+        parts += [table(chart, chart.columns or tuple(header.versions)), ""]
     return "\n".join(parts)
 
 
@@ -298,7 +305,8 @@ def write(found: Results, folder: pathlib.Path) -> pathlib.Path:
     for old in beside.glob("*.svg"):
         old.unlink()
     for chart in charts.charts(found):
-        (beside / f"{chart.name}.svg").write_text(svg.draw(chart, tuple(found.header.versions)))
+        columns = chart.columns or tuple(found.header.versions)
+        (beside / f"{chart.name}.svg").write_text(svg.draw(chart, columns))
     results.save(beside / "results.json", found)
     return _write_text(folder / PAGE, page(found))
 

@@ -54,4 +54,5 @@ def test_the_quick_form_measures_each_figure_of_a_broker(tmp_path: pathlib.Path)
     assert all(everyday.values[name] > 0 for name in figures)
     assert {"loop_cores", "written_per_byte", "native_produced_percent"} <= set(everyday.values)
     assert "Everyday loads: CPU of all brokers" in done.stdout
-    assert "Write throughput" in done.stdout
+    for title in ("", " with syncs", " without syncs", " and the disk"):
+        assert f"\nWrite throughput{title}\n" in done.stdout

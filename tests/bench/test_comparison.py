@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+import os
 import pathlib
 import xml.etree.ElementTree as ElementTree
 
 import pytest
 
-from comparison import cases, charts, page, results, runs, svg
+from comparison import cases, charts, disk_probe, page, results, runs, svg
 from comparison.cases import Case
 from comparison.results import Header, Results, Sample, Spread
 
@@ -111,6 +112,32 @@ def test_a_row_has_median_range_and_ratio() -> None:
 def test_the_page_begins_with_the_system_that_is_ahead(figure, kafka, cells) -> None:
     text = page.page(results_of(WRITE, figure, quorate=(1, 3), kafka=kafka))
     assert cells in text.partition("\n## ")[0]
+
+
+def test_writes_are_compared_at_equal_durability_and_with_the_disk(tmp_path: pathlib.Path) -> None:
+    quorate = {"synced_mb_per_s": 90, "cached_mb_per_s": 150, "disk_mb_per_s": 100}
+    kafka = {"synced_mb_per_s": 30, "cached_mb_per_s": 200, "disk_mb_per_s": 120}
+    samples = [Sample(1, "quorate", WRITE, quorate), Sample(1, "kafka", WRITE, kafka)]
+    text = page.write(Results(HEADER, samples), tmp_path).read_text()
+    *_, synced, limit, cached = text.split("\n## ")
+    assert "| 90 | 30 | 3.00 × |" in synced
+    assert "| quorate | disk | quorate / disk |" in limit
+    assert "| 90 | 100 | 0.90 × |" in limit
+    assert "| 150 | 200 | 0.75 × |" in cached
+    assert ">disk<" in (tmp_path / "benchmarks" / "write-limit.svg").read_text()
+
+
+def test_the_disk_probe_syncs_each_file_after_each_step(monkeypatch: pytest.MonkeyPatch) -> None:
+    synced: list[tuple[int, int]] = []
+
+    def record_sync(handle: int) -> None:
+        synced.append((handle, os.lseek(handle, 0, os.SEEK_CUR)))
+
+    monkeypatch.setattr(os, "sync", lambda: None)
+    monkeypatch.setattr(os, "fdatasync", record_sync)
+    assert disk_probe.synced_rate(4096, 6 * 4096, files=3) > 0
+    assert len(set(synced)) == 6
+    assert sorted(position for _, position in synced) == [4096] * 3 + [8192] * 3
 
 
 def test_a_small_ratio_is_not_rounded_to_zero() -> None:

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import errno
 import itertools
-import mmap
 import os
-import pathlib
 import time
 from collections.abc import Mapping
 from typing import Any
 
-from comparison import cases, systems
-from comparison.cases import RECORD_BYTES, Case
+from comparison import cases, disk_probe, systems
+from comparison.cases import FLUSHED, IN_FLIGHT, RECORD_BYTES, Case
 from comparison.load_programs import LoadProgram
 from comparison.topics import PATIENCE_S, Topics
 from quorate_testkit.broker.processes import eventually
@@ -25,23 +22,19 @@ CASES = {
     ],
     COMPACTED: [Case(cases.APPLICATIONS, 1, cases.JAVA, 16, COMPACTED)],
 }
-IN_FLIGHT = 5
-"""The number of batches that the client sends ahead, which a broker can sync at once."""
 REPEATS_KEY_EVERY = 4
 """Compaction removes one in this many records, which leaves gaps in every batch."""
 READS = 8
 """How often a topic is read in each round. One read takes too little CPU time to measure."""
-FLUSHED = {"flush.messages": "1"}
 SEGMENT_BYTES = 16 << 20
 
 
 class Broker:
-    """Starts `system`, whose data is in `folder`."""
+    """Starts `system`."""
 
-    def __init__(
-        self, system: systems.System, program: LoadProgram, folder: pathlib.Path, megabytes: int
-    ) -> None:
-        self._system, self._program, self._folder = system, program, folder
+    def __init__(self, system: systems.System, program: LoadProgram, megabytes: int) -> None:
+        self._system = system
+        self._program = program
         self._records = megabytes * 1_000_000 // RECORD_BYTES
         self._numbers = itertools.count(1)
         self._prepared: set[str] = set()
@@ -64,7 +57,7 @@ class Broker:
         if is_kafka:
             values["flushed_mb_per_s"] = self._write_rate(case, FLUSHED)
         step, total = IN_FLIGHT * case.batch_kib << 10, self._records * RECORD_BYTES // 2
-        return values | {"disk_mb_per_s": synced_rate(self._folder / "probe", step, total)}
+        return values | {"disk_mb_per_s": disk_probe.synced_rate(step, total)}
 
     def _write_rate(self, case: Case, settings: Mapping[str, str]) -> float:
         topic = f"produce-{next(self._numbers)}"
@@ -108,30 +101,3 @@ class Broker:
     def _run(self, verb: str, topic: str, **fields: int) -> dict[str, Any]:
         bootstrap = self._system.bootstrap
         return self._program.run(verb, bootstrap=bootstrap, topic=topic, partitions=1, **fields)
-
-
-def synced_rate(file: pathlib.Path, step_bytes: int, total_bytes: int, sync_s: float = 0) -> float:
-    """Returns the MB/s at which the disk fills a preallocated file, with a sync after each step.
-    Each sync takes at least `sync_s`."""
-    try:
-        descriptor = os.open(file, os.O_CREAT | os.O_WRONLY | os.O_DIRECT)
-    except OSError as error:
-        if error.errno != errno.EINVAL:
-            raise
-        descriptor = os.open(file, os.O_CREAT | os.O_WRONLY)  # no direct I/O on this file system
-    try:
-        with mmap.mmap(-1, step_bytes) as aligned:
-            aligned.write(os.urandom(step_bytes))
-            os.posix_fallocate(descriptor, 0, total_bytes + step_bytes)
-            os.sync()
-            written, began_s = 0, time.perf_counter()
-            while written < total_bytes:
-                written += os.write(descriptor, aligned)
-                end_s = time.perf_counter() + sync_s
-                os.fdatasync(descriptor)
-                if (left_s := end_s - time.perf_counter()) > 0:
-                    time.sleep(left_s)
-            return written / (time.perf_counter() - began_s) / 1e6
-    finally:
-        os.close(descriptor)
-        file.unlink()

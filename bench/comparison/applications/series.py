@@ -84,8 +84,8 @@ class Series:
                 if self.found.has(number, case, name):
                     continue
                 if name not in brokers:
-                    system, folder = stack.enter_context(_created(create[name], case.brokers))
-                    brokers[name] = bulk.Broker(system, self.program, folder, scope.megabytes)
+                    system, _ = stack.enter_context(_created(create[name], case.brokers))
+                    brokers[name] = bulk.Broker(system, self.program, scope.megabytes)
                 self._keep(Sample(number, name, case, brokers[name].measure(case)))
 
     def _keep(self, sample: Sample) -> None:

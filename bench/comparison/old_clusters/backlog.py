@@ -9,8 +9,7 @@ import time
 
 import confluent_kafka
 
-from comparison import load_programs, systems
-from comparison.applications import bulk
+from comparison import disk_probe, load_programs, systems
 from comparison.cases import JAVA
 from comparison.costs.case import CostCase, Rows, Run
 from comparison.everyday import loads
@@ -51,7 +50,7 @@ def measure_new_replica(run: Run) -> Rows:
                 figures["longest delay of the load, s"] = programs[JAVA].run("progress")["delay_s"]
                 yield cluster.name, figures
     for _ in range(run.rounds):
-        rate = bulk.synced_rate(run.folder / "probe", 4 << 20, min(megabytes, 500) * 1_000_000)
+        rate = disk_probe.synced_rate(4 << 20, min(megabytes, 500) * 1_000_000)
         yield "the disk, with a sync every 4 MiB", {"MB/s": rate}
 
 

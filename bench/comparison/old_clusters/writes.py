@@ -7,9 +7,8 @@ import itertools
 import os
 from collections.abc import Mapping
 
-from comparison import load_programs
-from comparison.applications import bulk
-from comparison.cases import JAVA, LIBRDKAFKA, RECORD_BYTES
+from comparison import disk_probe, load_programs
+from comparison.cases import IN_FLIGHT, JAVA, LIBRDKAFKA, RECORD_BYTES
 from comparison.costs.case import CostCase, Rows, Run, Table, relative_to_default
 from comparison.everyday import disks
 from comparison.load_programs import LoadProgram
@@ -43,7 +42,7 @@ def measure(run: Run) -> Rows:
                 f"{cluster.name}, {client}": _write(cluster, producer, batch_kib, size)
                 for client, producer in producers.items()
             }
-            yield from _compare_with_disk(run, measured, batch_kib, size)
+            yield from _compare_with_disk(measured, batch_kib, size)
 
 
 def measure_slow_syncs(run: Run) -> Rows:
@@ -61,13 +60,13 @@ def measure_slow_syncs(run: Run) -> Rows:
             disk.slow_down(SLOW_SYNC_MS * 1_000_000)
         for _ in range(run.rounds):
             measured = {name: _write(both[name], PreparedProducer(), 128, size) for name in both}
-            yield from _compare_with_disk(run, measured, 128, size, SLOW_SYNC_MS / 1000)
+            yield from _compare_with_disk(measured, 128, size, SLOW_SYNC_MS / 1000)
 
 
 def _compare_with_disk(
-    run: Run, measured: dict[str, dict[str, float]], batch_kib: int, size: int, sync_s: float = 0
+    measured: dict[str, dict[str, float]], batch_kib: int, size: int, sync_s: float = 0
 ) -> Rows:
-    disk = bulk.synced_rate(run.folder / "probe", bulk.IN_FLIGHT * batch_kib << 10, size, sync_s)
+    disk = disk_probe.synced_rate(IN_FLIGHT * batch_kib << 10, size, sync_s)
     for name, figures in [*measured.items(), ("the disk", {"MB/s": disk})]:
         yield f"{batch_kib:,} KiB, {name}", figures | {"× the disk": figures["MB/s"] / disk}
 
@@ -112,7 +111,7 @@ def _write(
             records=size // RECORD_BYTES,
             record_bytes=RECORD_BYTES,
             batch_bytes=batch_kib << 10,
-            in_flight=bulk.IN_FLIGHT,
+            in_flight=IN_FLIGHT,
         )["seconds"]
     client_s = clusters.cpu_seconds(producer.pid) - client_s
     topics.delete(topic)
@@ -138,7 +137,7 @@ CASE = CostCase(
     f"""One producer writes records of 1 KiB to one partition of one broker.
     `{PREPARED}` is a producer that sends the same batch again and again, and so leaves the cores to
     the broker. `the disk` is a program that fills a preallocated file with direct I/O, and syncs
-    after every {bulk.IN_FLIGHT} batches, which is as many as a producer sends ahead.""",
+    after every {IN_FLIGHT} batches, which is as many as a producer sends ahead.""",
     measure,
     _omit_absolute_figures,
 )
