@@ -121,7 +121,8 @@ def test_a_clock_that_is_behind_on_one_of_two_brokers_gives_no_record_an_old_app
         site.clocks[1].ahead_ms = -2 * DAY_MS
         await virtual_time.advance(3)
         records = batch.build([batch.Record(None, b"a")], timestamp_ms=1)
-        await context.batch_appender.append(context, context.image.topics["t"], 0, records, 1, 1000)
+        topic = context.image.topics["t"]
+        await context.batch_appender.append(context, topic, 0, records, 1, 1000, None)
         ((_, header),) = batch.headers(site.contents("t")[0])
         assert abs(header.max_timestamp - site.clock.wall_ms()) < 1000
 

@@ -144,7 +144,7 @@ class BatchAppender(Protocol):
         records: Buffer,
         acks: int,
         timeout_ms: int,
-        call: Call | None = None,
+        call: Call | None,
     ) -> asyncio.Future[AppendResult]: ...
 
     def lend_check(self, topic: Topic, rules: AppendRules) -> SchemaCheck | None:

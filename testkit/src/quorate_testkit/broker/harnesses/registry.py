@@ -72,7 +72,7 @@ class Registry:
         made = [batch.Record(*one) for one in records]
         built = batch.build(made, timestamp_ms=context.clock.wall_ms(), attributes=1)
         topic = context.image.topics[SCHEMAS_TOPIC]
-        await context.batch_appender.append(context, topic, 0, built, -1, 5_000)
+        await context.batch_appender.append(context, topic, 0, built, -1, 5_000, None)
 
     async def copy_in(self, subject: str, schema_id: int, **fields: object) -> None:
         """Writes a subject's first version, as the copy of another registry's topic does."""

@@ -157,7 +157,7 @@ async def test_a_cancelled_batch_is_not_written(node: StubNode) -> None:
     (partition,) = node.partitions.values()
     topic = node.image.topics["t"]
     assert node.held_work is not None
-    future = node.batch_appender.append(node, topic, 0, large(b"1"), -1, 1_000)
+    future = node.batch_appender.append(node, topic, 0, large(b"1"), -1, 1_000, None)
     future.cancel()
     node.held_work.pop()()
     assert codes(await sent(node, some_batch(b"2"))) == [0]
@@ -207,7 +207,7 @@ def test_with_too_few_in_sync_replicas_acks_all_is_refused() -> None:
 
     async def append(acks: int) -> None:
         topic = node.image.topics["t"]
-        await node.batch_appender.append(node, topic, 0, some_batch(), acks, 1_000)
+        await node.batch_appender.append(node, topic, 0, some_batch(), acks, 1_000, None)
 
     asyncio.run(append(1))
     with pytest.raises(KafkaError) as refusal:

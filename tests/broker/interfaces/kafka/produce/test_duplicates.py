@@ -17,7 +17,7 @@ async def test_a_retried_batch_is_told_the_append_time_that_is_stored():
         await cluster.leader("u", [1])
         identity = {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0}
         data = batch.build([batch.Record(None, b"a")], timestamp_ms=1, **identity)
-        arguments = (context, context.image.topics["u"], 0, data, -1, 5_000)
+        arguments = (context, context.image.topics["u"], 0, data, -1, 5_000, None)
         first = await context.batch_appender.append(*arguments)
         await virtual_time.advance(2)
         second = await context.batch_appender.append(*arguments)

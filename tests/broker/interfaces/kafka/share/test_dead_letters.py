@@ -64,7 +64,8 @@ class Queue:
         data = batch.build(
             written, timestamp_ms=context.clock.wall_ms(), attributes=batch.Codec.GZIP
         )
-        await context.batch_appender.append(context, context.image.topics["t"], 0, data, -1, 5_000)
+        topic = context.image.topics["t"]
+        await context.batch_appender.append(context, topic, 0, data, -1, 5_000, None)
 
     async def fetch(self, *given, is_last=False):
         """Acknowledges each (first, last, type), and returns the offsets that it acquires."""

@@ -104,7 +104,7 @@ class ValidatingAppender:
         records: Buffer,
         acks: int,
         timeout_ms: int,
-        call: Call | None = None,
+        call: Call | None,
     ) -> asyncio.Future[AppendResult]:
         """Validate and append a batch; `records` may be reused after the call. `call` is None only
         for the broker's own records, which need not fit the topic's schemas.
