@@ -103,11 +103,18 @@ async def list_all_groups(
     gateway: Gateway, version: int | None = None
 ) -> list[tuple[int, ListedGroup]]:
     """Return all groups as pairs (coordinator's node id, group), sorted by group id."""
+    return await gateway.retry(lambda: list_all_groups_once(gateway, version))
+
+
+async def list_all_groups_once(
+    gateway: Gateway, version: int | None = None
+) -> list[tuple[int, ListedGroup]]:
+    """Like `list_all_groups`, but raises KafkaError at once if a coordinator is missing."""
 
     async def ask(node_id: int) -> list[tuple[int, ListedGroup]]:
         return [(node_id, group) for group in await list_groups_on(gateway, node_id, version)]
 
-    found = await gateway.retry(lambda: coordinators.ask_all(gateway, placement.TOPIC, ask))
+    found = await coordinators.ask_all(gateway, placement.TOPIC, ask)
     by_id = {group.group_id: (node_id, group) for node_id, group in found}
     return [by_id[group_id] for group_id in sorted(by_id)]
 

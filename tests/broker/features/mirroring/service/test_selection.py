@@ -9,7 +9,7 @@ from quorate_broker.core.metadata.mirrors import MirrorSpec, Source
 from quorate_broker.core.security.acls import Acl, AclFilter, PatternType, Permission
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.apis import ApiKey
-from quorate_broker.core.wire.messages import api_versions, metadata, offset_fetch
+from quorate_broker.core.wire.messages import api_versions, list_groups, metadata, offset_fetch
 from quorate_broker.features.mirroring.migration import permissions
 from quorate_broker.features.mirroring.migration.check import Check
 from quorate_broker.features.mirroring.source import connecting
@@ -52,6 +52,28 @@ async def run(site: Site, command) -> None:
 async def find_problems(source: Gateway, target: Site, **spec) -> list[str]:
     report = await Check(source, target.gateway, MirrorSpec(Source(""), **spec), {}).run()
     return [one.message for one in report.findings if one.is_problem]
+
+
+@on_two_clusters(settings=AUTHORIZED)
+async def test_a_narrowed_acl_stays_while_its_group_has_no_coordinator(source, target, watchers):
+    def lose_the_coordinators(response) -> None:
+        if isinstance(response, list_groups.ListGroupsResponse):
+            response.groups = []
+        if isinstance(response, metadata.MetadataResponse):
+            for topic in response.topics:
+                for partition in topic.partitions if topic.name == "__consumer_offsets" else ():
+                    partition.leader_id = -1
+
+    await run(source, commands.CreateAcls((allow("app", TOPIC, "t"), allow("app", GROUP, "*"))))
+    await source.create("t")
+    await source.commit("billing", "t", 0)
+    link = await Link(source, target).create(groups=["bill*"])
+    narrowed = allow("app", GROUP, "billing")
+    await until(lambda: narrowed in target.image.acls)
+    watchers.append(lose_the_coordinators)
+    await advance(12)
+    assert narrowed in target.image.acls
+    assert "would be incomplete" in "".join((await link.status())["warnings"])
 
 
 @on_two_clusters(settings=AUTHORIZED)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, NamedTuple
 
+from quorate_broker.core.wire.messages.list_groups import ListedGroup
 from quorate_broker.features.mirroring.source import source_groups, source_settings
 from quorate_broker.interfaces.client import configs, offsets
 from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, Partition, check
@@ -72,10 +73,11 @@ async def list_readers(gateway: Gateway, selects: Callable[[str], bool]) -> dict
 
     async def attempt() -> dict[str, set[str]]:
         found: dict[str, set[str]] = {}
-        for node_id in (one.node_id for one in (await gateway.metadata([])).brokers):
-            listed = [
-                g for g in await offsets.list_groups_on(gateway, node_id) if selects(g.group_id)
-            ]
+        by_coordinator: dict[int, list[ListedGroup]] = {}
+        for node_id, group in await offsets.list_all_groups_once(gateway):
+            if selects(group.group_id):
+                by_coordinator.setdefault(node_id, []).append(group)
+        for node_id, listed in by_coordinator.items():
             for at in range(0, len(listed), source_groups.GROUPS_PER_REQUEST):
                 some = listed[at : at + source_groups.GROUPS_PER_REQUEST]
                 shared = [one.group_id for one in some if one.protocol_type == "share"]

@@ -8,7 +8,7 @@ from quorate_broker.core.security.principal import ResourceType
 from quorate_broker.features.mirroring.rules import acl_rules, former_acls, selection
 from quorate_broker.features.mirroring.service.link import Link, explain
 from quorate_broker.features.mirroring.source import source_topics
-from quorate_broker.interfaces.client.offsets import list_groups_on
+from quorate_broker.interfaces.client.offsets import list_all_groups_once
 from quorate_broker.shared.errors import KafkaError
 
 
@@ -65,5 +65,4 @@ async def _list_groups(link: Link, spec: MirrorSpec, acls: list[Acl]) -> list[st
     has_group_acls = any(one.resource is ResourceType.GROUP for one in acls)
     if not has_group_acls or selection.selects_groups_from(spec, ""):
         return []
-    listed = [await list_groups_on(link.source, one) for one in link.view.brokers]
-    return [one.group_id for groups in listed for one in groups]
+    return [group.group_id for _, group in await list_all_groups_once(link.source)]

@@ -16,7 +16,7 @@ from quorate_broker.features.mirroring.rules.shapes import Subject
 from quorate_broker.features.mirroring.service import deleted_groups, messages
 from quorate_broker.features.mirroring.service.link import SOURCE_ERRORS, Link, explain
 from quorate_broker.features.mirroring.source import holdings, source_groups, source_topics
-from quorate_broker.interfaces.client.offsets import list_groups_on
+from quorate_broker.interfaces.client.offsets import list_all_groups_once
 from quorate_broker.interfaces.kafka.configs import config_entries
 
 
@@ -32,8 +32,8 @@ async def read(link: Link, asks_source: bool) -> Usage:
         request = messages.ListReaders(list(names))
         for group, topic_id in await local.ask_coordinators(request, deleted_groups.ListedReaders):
             readers.setdefault(group, set()).add(names[topic_id])
-        for node_id in link.view.brokers if asks_source else ():
-            listed += await list_groups_on(link.source, node_id)
+        if asks_source:
+            listed = [group for _, group in await list_all_groups_once(link.source)]
     except SOURCE_ERRORS as error:
         unknown["groups"] = explain(error)
     try:

@@ -14,7 +14,7 @@ from quorate_broker.features.mirroring.rules.differences import Named, name_quot
 from quorate_broker.features.mirroring.source import source_topics
 from quorate_broker.interfaces.client import configs
 from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, check, is_temporary
-from quorate_broker.interfaces.client.offsets import list_groups_on
+from quorate_broker.interfaces.client.offsets import list_all_groups_once
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _ALL_KINDS_VERSION = 1
@@ -39,9 +39,7 @@ async def read_groups(
     names = await _list_configured(gateway, configs.GROUP)
     found = GroupSettings({}, [], names is not None)
     if names is None:
-        brokers = (await gateway.metadata([])).brokers
-        listed = [await list_groups_on(gateway, one.node_id) for one in brokers]
-        names = [one.group_id for groups in listed for one in groups]
+        names = [group.group_id for _, group in await list_all_groups_once(gateway)]
     wanted = sorted(one for one in {*names, *known} if one and selects(one))
     for result in await configs.describe(gateway, configs.GROUP, wanted):
         name = result.resource_name
