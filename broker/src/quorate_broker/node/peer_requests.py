@@ -6,7 +6,6 @@ Before this broker is a member of a cluster, it only reports the state of its da
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Callable, Iterable
 from typing import NoReturn
 
@@ -44,10 +43,11 @@ from quorate_broker.runtime.replicas import (
     survivors,
 )
 from quorate_broker.runtime.storage import disk_usage, dropped_records, read_offsets
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Call:
     """A request from another broker, and the broker that serves it."""
 

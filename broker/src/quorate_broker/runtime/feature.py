@@ -8,7 +8,6 @@ broker has joined a cluster. Read next: `feature_ports`, for the calls in the ot
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
-from dataclasses import dataclass
 
 from prometheus_client.core import Metric
 
@@ -28,6 +27,7 @@ from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import still_starting
 
 Answer = bytes | Awaitable[bytes]

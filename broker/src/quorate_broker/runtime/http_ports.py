@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 
 from starlette.applications import Starlette
 
@@ -17,9 +16,10 @@ from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.security.http_sign_in import make_sign_in
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.shared.config.tls_files import TlsFiles
+from quorate_broker.shared.data_classes import dataclass
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class HttpPorts:
     """`stack` closes the ports when the broker stops."""
 

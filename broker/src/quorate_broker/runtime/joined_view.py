@@ -41,9 +41,10 @@ from quorate_broker.runtime.security.users import Users
 from quorate_broker.runtime.storage import disk_usage
 from quorate_broker.runtime.storage.dropped_records import DROP_OLDEST
 from quorate_broker.shared import config, pacing
+from quorate_broker.shared.data_classes import dataclass
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class JoinedView:
     parts: BrokerComponents
     context: NodeContext

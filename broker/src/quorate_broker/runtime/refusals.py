@@ -10,7 +10,7 @@ import asyncio
 import re
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Generic, TypeVar
 
 import msgspec
@@ -18,6 +18,7 @@ from prometheus_client.core import CounterMetricFamily, Metric
 
 from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.shared.clock import Clock
+from quorate_broker.shared.data_classes import dataclass
 
 RECENT_MS = 15 * 60_000
 """How long a refusal is a finding. The alert has the same period."""

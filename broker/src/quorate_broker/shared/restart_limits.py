@@ -6,7 +6,7 @@ that use them. Read next: `runtime.replicas.scheduler`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,7 @@ from quorate_broker.features.processors import options as processor_options
 from quorate_broker.interfaces.admin.flanking.processor_status import MAX_PROCESSORS
 from quorate_broker.shared import config
 from quorate_broker.shared.config.loading.load import SERVICE_LINK_VALUE
+from quorate_broker.shared.data_classes import dataclass
 
 NAME = "dev"
 HOST = "127.0.0.1"
@@ -53,7 +54,7 @@ FORMS_AT_ONCE = "cluster.formation.delay.ms=0"
 """All brokers of the cluster are seeds, so no other member can call them."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
     """The options of the command line."""
 
@@ -86,7 +87,7 @@ class Options:
     make changes. Test clusters have none of these, because they may run older versions."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Node:
     """The configuration of one node's process."""
 

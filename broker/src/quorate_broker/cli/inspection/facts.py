@@ -6,8 +6,10 @@ collects the results.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
+
+from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from quorate_broker.cli.kafka_image.translation.properties import split
 from quorate_broker.shared import config
 from quorate_broker.shared.config.definitions import time_units
 from quorate_broker.shared.config.dynamic_config import ClusterConfig, Texts, text_of
+from quorate_broker.shared.data_classes import dataclass
 
 _MS = "log.retention.ms"
 _POLICY = "log.cleanup.policy"
@@ -24,7 +25,7 @@ RETENTION = (
 """The settings that determine which data is deleted."""
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class Changes:
     remembered: dict[str, str]
     """The next start's `before`. It includes removed variables that are still in effect."""

@@ -6,11 +6,12 @@ which adds most of the records and replies.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from quorate_broker.core.groups.membership_events import Event
 from quorate_broker.core.raft.state_machine import Outcome, ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 

@@ -17,12 +17,12 @@ Read next: `datadir`, which moves logs there.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.log import checkpoint
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.segments.layout import segment_name
+from quorate_broker.shared.data_classes import dataclass
 
 FOLDER = "retired"
 OUTDATED = "outdated"

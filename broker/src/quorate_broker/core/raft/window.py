@@ -13,8 +13,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum
+
+from quorate_broker.shared.data_classes import dataclass
 
 WINDOW_BYTES = 16 << 20
 TURN_BYTES = 1 << 20

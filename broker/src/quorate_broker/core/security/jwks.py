@@ -6,12 +6,12 @@ does not affect the other keys. Next: `oauth`.
 
 from __future__ import annotations
 
-import dataclasses
 import json
 from typing import Any
 
 from quorate_broker.core.security.oauth import UnverifiedToken
 from quorate_broker.core.security.sasl import AuthenticationFailed, Identity
+from quorate_broker.shared.data_classes import dataclass
 
 _RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 ALGORITHMS = frozenset({*_RSA_ALGORITHMS, "ES256", "ES384", "ES512", "EdDSA"})
@@ -23,7 +23,7 @@ _LONG_KEYS: Any = {"enforce_minimum_key_length": True}
 """The PyJWT option that requires RSA keys of at least 2,048 bits, as RFC 7518 does."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class PublicKey:
     """A public key of a token issuer."""
 

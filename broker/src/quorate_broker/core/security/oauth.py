@@ -23,6 +23,7 @@ from quorate_broker.core.security import membership
 from quorate_broker.core.security.principal import RESERVED_NAMES, Principal
 from quorate_broker.core.security.sasl import AuthenticationFailed, CheckToken, Identity
 from quorate_broker.shared.config.compatibility import claim_paths
+from quorate_broker.shared.data_classes import dataclass
 
 REFUSAL = b'{"status":"invalid_token"}'
 """The reply to a rejected token. The client acknowledges it with a single 0x01 byte (RFC 7628
@@ -65,7 +66,7 @@ def bearer(text: str) -> CheckToken:
     return CheckToken(token.strip())
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class TokenRules:
     """The requirements on a token's claims."""
 
@@ -77,10 +78,10 @@ class TokenRules:
     clock_skew_s: int = 30
     audience_claim: str = "aud"
     """The claim that is compared with `audiences`."""
-    groups_claim: membership.Claim = membership.Claim()  # noqa: RUF009 - it is immutable
+    groups_claim: membership.Claim = membership.Claim()
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class UnverifiedToken:
     """A token whose claims are valid, but whose signature has not been verified."""
 

@@ -18,6 +18,7 @@ from typing import Protocol
 
 from quorate_broker.core.security.principal import Principal
 from quorate_broker.core.security.verifiers import Verifier
+from quorate_broker.shared.data_classes import dataclass
 
 
 class AuthenticationFailed(Exception):
@@ -32,7 +33,7 @@ class AuthenticationUnavailable(Exception):
     """
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Identity:
     """An authenticated client."""
 
@@ -48,14 +49,14 @@ class Identity:
     """Why the client's groups are unknown, if they are."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Challenge:
     """A challenge (`data`) that the server sends and the client must answer."""
 
     data: bytes
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Success:
     """The client is authenticated; `data` is the server's last message."""
 
@@ -63,7 +64,7 @@ class Success:
     data: bytes = dataclasses.field(default=b"", repr=False)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class CheckPassword:
     """A password for the caller to verify. If it is correct, the client is the user `name`."""
 
@@ -73,7 +74,7 @@ class CheckPassword:
     """The Kafka listener that has received the password, if any."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class CheckToken:
     """A token for the caller to verify. If it is valid, the client is the token's subject."""
 

@@ -19,6 +19,8 @@ import hashlib
 import hmac
 from collections.abc import Callable
 
+from quorate_broker.shared.data_classes import dataclass
+
 MIN_ITERATIONS = 4096
 MAX_ITERATIONS = 16384
 """The minimum and maximum are the same as in Kafka."""
@@ -59,7 +61,7 @@ class ScramMechanism(enum.IntEnum):
 BY_SASL_NAME = {mechanism.sasl_name: mechanism for mechanism in ScramMechanism}
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Verifier:
     """The credential of one user for one mechanism."""
 

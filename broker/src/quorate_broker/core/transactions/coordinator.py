@@ -18,7 +18,7 @@ the Prepare record has the exact list. Next: `rules`, which defines the effect o
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from operator import attrgetter
 
 import msgspec
@@ -30,6 +30,7 @@ from quorate_broker.core.transactions.states import ENDING, IDLE_STATES, State
 from quorate_broker.core.transactions.transaction import Transaction
 from quorate_broker.core.transactions.transaction_settings import TransactionSettings
 from quorate_broker.core.wire import batch
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _MAX_DELETED_PER_CHECK = 200

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from quorate_broker.shared.data_classes import dataclass
 
 MINUTE_MS = 60_000
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from quorate_broker.features.balancing.rules.reports import Rate
 from quorate_broker.features.balancing.rules.status import Goal
+from quorate_broker.shared.data_classes import dataclass
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class BalancerCounters:
     topics: Sequence[tuple[str, int, int]]
     """The name, the bytes in and the bytes out of each topic with traffic on this broker."""

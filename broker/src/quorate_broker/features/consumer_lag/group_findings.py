@@ -6,7 +6,6 @@ and the others follow in order of importance. Read next: `routes`.
 
 from __future__ import annotations
 
-import dataclasses
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -14,6 +13,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from quorate_broker.core.groups.departures import Departure, Reason
 from quorate_broker.core.groups.group_report import MemberReport
 from quorate_broker.interfaces.admin.view import GroupExplanation, PartitionLag
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 STUCK_AFTER_MS = 30_000
@@ -29,7 +29,7 @@ that several processes probably share its `group.instance.id`.
 """
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Finding:
     """A fact about a group, and optional advice on what to do."""
 

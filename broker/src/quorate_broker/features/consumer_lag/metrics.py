@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from quorate_broker.core.groups.departures import Reason
 from quorate_broker.core.groups.share.report import Jobs
+from quorate_broker.shared.data_classes import dataclass
 
 JOB_STATES = ("ready", "in_flight", "waiting", "awaiting_letter", "dead")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class GroupLag:
     """The lag of a consumer group."""
 
@@ -28,7 +28,7 @@ class GroupLag:
     """Only a share group has these counts."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ConsumerGroupCounters:
     """Counters of the consumer groups that this broker coordinates."""
 

@@ -21,6 +21,7 @@ from quorate_broker.features.dashboard.scan import FETCH_BYTES, Match, Scan
 from quorate_broker.features.dashboard.wording import describe_error
 from quorate_broker.features.registry import decoding
 from quorate_broker.features.search.matcher import Matcher
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.pacing import Pacer
 
@@ -31,7 +32,7 @@ MAX_SECONDS = 3.0
 """No further step begins after this time."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Goal:
     """What a merge looks for, and its limits."""
 

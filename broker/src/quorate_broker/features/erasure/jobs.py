@@ -7,7 +7,6 @@ Read next: `feature`.
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import logging
 from collections.abc import Awaitable, Callable
 from typing import Generic, Literal, TypeVar
@@ -15,6 +14,7 @@ from typing import Generic, Literal, TypeVar
 from quorate_broker.interfaces.kafka.error_messages import message_of
 from quorate_broker.shared import waiting
 from quorate_broker.shared.bounded_map import BoundedMap
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.erasure")
@@ -29,7 +29,7 @@ WAIT_S = 1.0
 T = TypeVar("T")
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class Job(Generic[T]):
     request_hash: int
     """Recognizes a repeated request, without keeping the key that it names."""

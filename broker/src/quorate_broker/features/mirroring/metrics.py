@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import collections
-import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -12,12 +11,13 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from quorate_broker.core.metadata.image import Image, Topic
 from quorate_broker.core.metadata.mirrors import State, TopicMirror
 from quorate_broker.features.mirroring.rules.shapes import SkippedTopic
+from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_broker.features.mirroring.rules.progress import Progress
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class MirrorSnapshot:
     """The mirrors at the time of one scrape."""
 

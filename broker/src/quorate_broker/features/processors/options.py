@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 
 from quorate_broker.interfaces.admin.flanking.processor_status import MAX_TOPICS, NAME
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_BACKOFF_MS = 60_000
 _FUNCTION = re.compile(r"(?=.{,200}$)[A-Za-z_][\w.]*:[A-Za-z_]\w*")
@@ -22,7 +23,7 @@ _RANGES = {
 }
 
 
-@dataclasses.dataclass(slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True)
 class Options:
     """Each field is an option that `add_processing` or `add_deployment` describes."""
 

@@ -5,7 +5,6 @@ This module does no I/O. Read next: `function_host`, which makes the calls.
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
@@ -13,6 +12,7 @@ import msgspec
 from quorate_broker.features.processors.options import MAX_BACKOFF_MS, Options
 from quorate_broker.features.processors.records import Headers, LongNumber, Output, Record
 from quorate_broker.interfaces.admin.flanking.processor_status import Reason
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_RECORD_BYTES = 1_000_000
 """A record of this size fits into a batch of the default `max.message.bytes`."""
@@ -23,7 +23,7 @@ NO_TIMESTAMP = -1
 ERROR_PREFIX = "quorate.error."
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class EncodedOutput:
     topic: str
     key: bytes | None
@@ -40,7 +40,7 @@ class EncodedOutput:
         return len(self.key or b"") + len(self.value or b"") + headers
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Failure:
     reason: Reason
     message: str

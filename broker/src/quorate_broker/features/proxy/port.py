@@ -11,6 +11,7 @@ import msgspec
 from quorate_broker.core.security.principal import Client
 from quorate_broker.core.wire.records import Headers
 from quorate_broker.features.proxy.produce.producers import Producer
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 
 MAX_HEADERS = 100
@@ -43,7 +44,7 @@ class ProxyRecord(msgspec.Struct, frozen=True, gc=False):
         return size
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class RecordResult:
     """The partition and offset of a record, or an error with offset -1."""
 

@@ -6,7 +6,7 @@ import collections
 import contextlib
 import functools
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING
 
 from starlette.applications import Starlette
@@ -18,6 +18,7 @@ from quorate_broker.core.security.principal import Client
 from quorate_broker.interfaces.web import authentication, paths
 from quorate_broker.interfaces.web.other_sites import RebindingGuard
 from quorate_broker.shared import config, lazy_imports
+from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_broker.features.registry.calls import Backend

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import json
 import re
 from collections.abc import Sequence
@@ -13,6 +12,7 @@ from quorate_broker.features.registry import decoding
 from quorate_broker.features.search import keys
 from quorate_broker.features.search.terms import Term
 from quorate_broker.features.search.worker import SearchError, SearchWorker
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_CONDITION_CHARACTERS = 4_096
 MAX_EVALUATED_BYTES = 4 << 20
@@ -21,7 +21,7 @@ TOO_LARGE = f"The condition was not applied to values above {MAX_EVALUATED_BYTES
 _PART_OF_NUMBER = re.compile(r"[0-9.e+-]+")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Criteria:
     """What a record must have. An empty text and None admit every record."""
 

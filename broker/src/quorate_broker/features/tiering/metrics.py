@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Iterator, Mapping
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from quorate_broker.interfaces.admin.metrics.metrics import counter, gauge
+from quorate_broker.shared.data_classes import dataclass
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class TieredStorageReport:
     """Counters of tiered storage. The sizes cover the partitions that this broker leads."""
 

@@ -21,6 +21,7 @@ from quorate_broker.interfaces.admin.brokers.replica_limit import Excess
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.interfaces.kafka.client_metrics.collector import ClientReport
 from quorate_broker.shared.config.definitions import defaults
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.long_passes import PassReport
 from quorate_broker.shared.loop_load import LoadReport
 from quorate_broker.shared.tcp.reloading import LoadedFile
@@ -28,7 +29,7 @@ from quorate_broker.shared.tcp.reloading import LoadedFile
 CONTROLLER_GROUP_ID = 0
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class DiskSpace:
     """The file system of a broker's data directory, in bytes. `total` is the used and the free
     space together, so that a percentage equals that of `df`."""
@@ -38,7 +39,7 @@ class DiskSpace:
     total: int
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class DroppedRange:
     """Records that were deleted to free disk space (`storage.full.policy`)."""
 
@@ -68,7 +69,7 @@ class AppliedSettings(msgspec.Struct, frozen=True, array_like=True):
     own: tuple[str, ...] = ()
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class BrokerInfo:
     """A broker that is a member of the metadata Raft group. The broker may not have registered
     yet."""
@@ -125,7 +126,7 @@ class BrokerInfo:
     """Why the broker cannot use the object store for tiered topics, or empty."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PartitionState:
     """One partition, or the metadata group itself (namespace `redpanda`, topic `controller`)."""
 
@@ -158,7 +159,7 @@ class PartitionState:
         return self.lacking > 0
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class MaintenanceStatus:
     """The progress of a broker in maintenance mode."""
 
@@ -172,7 +173,7 @@ class MaintenanceStatus:
     """The number of eligible partitions that no other broker can lead at the moment."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PartitionMove:
     """A partition with a running or planned reassignment."""
 
@@ -186,7 +187,7 @@ class PartitionMove:
     """The number of bytes that the slowest new replica has copied so far."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RemainingPartition:
     """A partition that still has to be moved from a broker."""
 
@@ -201,7 +202,7 @@ class RemainingPartition:
     """Whether the partition has lost its majority, so that it has no leader and cannot move."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Decommission:
     """The progress of a decommission."""
 
@@ -212,7 +213,7 @@ class Decommission:
     """The partitions that cannot be moved to another broker, as `ns/topic/partition`."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Overview:
     """The state of the cluster, as this broker knows it. `version` increases with every change."""
 
@@ -335,7 +336,7 @@ class GroupExplanation(msgspec.Struct, frozen=True):
     trends: list[Trend] = []
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Counters:
     """The counters and gauges of this broker process."""
 
@@ -367,7 +368,7 @@ class Counters:
     """Metrics that clients have pushed."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class DataPathReport:
     """Counters of the Rust extension. A log or connection is "lent" while the extension serves it
     instead of the Python code."""
@@ -381,7 +382,7 @@ class DataPathReport:
     """The number of requests that Python has served instead, by API name and reason."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class MemoryReport:
     """How a broker uses its memory."""
 
@@ -390,7 +391,7 @@ class MemoryReport:
     is_short: bool
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class TransactionReport:
     """Counters of the transactions that this broker coordinates."""
 
@@ -402,7 +403,7 @@ class TransactionReport:
     """The number of transactions that were aborted by timeout since the start."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class TlsPort:
     """A port with TLS. `area` and `detail` are the labels of its certificate metrics, as in
     Redpanda."""
@@ -413,7 +414,7 @@ class TlsPort:
     files: tuple[LoadedFile, ...]
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class SecurityStatus:
     """The security settings that are in effect on this broker."""
 
@@ -424,7 +425,7 @@ class SecurityStatus:
     ports: tuple[TlsPort, ...] = ()
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class UserState:
     """The credentials, ACLs and quotas of a user."""
 

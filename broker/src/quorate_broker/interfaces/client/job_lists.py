@@ -7,7 +7,6 @@ Read next: `jobs`.
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import NamedTuple
 
@@ -18,6 +17,7 @@ from quorate_broker.core.groups.share.summary import Stored
 from quorate_broker.core.wire import records
 from quorate_broker.interfaces.client import chosen_records, jobs, offsets
 from quorate_broker.interfaces.client.gateway import Gateway, Partition
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_JOBS = 100_000
 """The most jobs in one list."""
@@ -41,7 +41,7 @@ class Letter(NamedTuple):
     offset: int
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class Job:
     """A row of a list."""
 

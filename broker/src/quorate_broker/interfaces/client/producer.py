@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import collections
-import dataclasses
 import itertools
 from collections.abc import Callable, Mapping, Sequence
 
@@ -20,6 +19,7 @@ from quorate_broker.interfaces.client.gateway import (
     is_temporary,
     to_code,
 )
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 TIMEOUT_MS = 10_000
@@ -96,7 +96,7 @@ async def allocate_id(gateway: Gateway) -> tuple[int, int]:
     return response.producer_id, response.producer_epoch
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class _Queue:
     """The records of one `write` for one partition."""
 

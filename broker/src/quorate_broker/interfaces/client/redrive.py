@@ -23,6 +23,7 @@ from quorate_broker.core.wire.messages import share_fetch
 from quorate_broker.interfaces.client import chosen_records, configs, offsets
 from quorate_broker.interfaces.client.gateway import Gateway, NotFound, Partition, check, to_code
 from quorate_broker.shared.config.group_configs import DEAD_LETTER_TOPIC
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.text import counted
 
@@ -83,7 +84,7 @@ Report = Callable[[str], None]
 """Receives a sentence about the progress."""
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class Redrive:
     """Counts the records that a group receives again."""
 

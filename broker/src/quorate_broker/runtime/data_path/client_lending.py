@@ -15,7 +15,6 @@ Next: `net.clients.connection_loan`, `kafka.grants`.
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import uuid
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -41,6 +40,7 @@ from quorate_broker.runtime.data_path.leaving_partitions import LeavingPartition
 from quorate_broker.runtime.data_path.offset_lending import OffsetLending
 from quorate_broker.runtime.data_path.python_requests import TRAFFIC, Reason, find_reason
 from quorate_broker.shared import native
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.loop_load import Traffic
 from quorate_broker.shared.tcp.tls import TlsConnection
 
@@ -52,7 +52,7 @@ MAX_ABORTED = 1_000
 one partition, Python serves that consumer instead of the native extension."""
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class _State:
     """The part of a partition's state whose change revokes the loans of its consumers."""
 

@@ -21,6 +21,7 @@ from collections.abc import Mapping
 from quorate_broker.core.metadata.image import BrokerRegistration
 from quorate_broker.core.metadata.records import Endpoint
 from quorate_broker.shared import config
+from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.pod_info")
 
@@ -28,7 +29,7 @@ MAX_FILE_BYTES = 4096
 """The maximum number of bytes that are read from a file."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class PodInfo:
     """The rack, and the advertised address of each listener."""
 

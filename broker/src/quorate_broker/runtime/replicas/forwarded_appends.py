@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import uuid
 
 import msgspec
@@ -21,6 +20,7 @@ from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 METHOD = "produce"
@@ -104,7 +104,7 @@ async def append_here(context: BrokerContext, asked: Produce, batch: Buffer) -> 
     return appended.base_offset
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class ProxyAppends:
     """Appends the records of HTTP Proxy clients, regardless of which broker leads the partition."""
 

@@ -8,7 +8,6 @@ are requested often.
 from __future__ import annotations
 
 import collections
-import dataclasses
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
@@ -22,6 +21,7 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config import Settings
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.restart_limits import RESTARTS
 
 MANY_PARTITIONS = 16
@@ -31,7 +31,7 @@ MAJORITY_WITHOUT_ONE: Final = 3
 """The fewest replicas that still have a majority when one of them is lost."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class PartitionHealth:
     """The unhealthy partitions, as paths such as `kafka/topic/0`."""
 

@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+
+from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(slots=True)

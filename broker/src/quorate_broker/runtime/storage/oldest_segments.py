@@ -13,7 +13,8 @@ never deleted. Read next: `space_reclaimer`, which calls this module.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+
+from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -34,6 +34,7 @@ from quorate_broker.shared.config.loading.complete import cross_problems
 from quorate_broker.shared.config.loading.load import nearest
 from quorate_broker.shared.config.setting import Scope, Setting
 from quorate_broker.shared.config.settings import SETTINGS, Settings
+from quorate_broker.shared.data_classes import dataclass
 
 Texts = Mapping[str, str]
 """The values of the settings that were set, as text, under their Kafka names."""
@@ -44,7 +45,7 @@ _REREAD = [
 _BY_ALIAS = {row.alias: row for row in SETTINGS.values() if row.alias}
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class ClusterConfig:
     """The settings in the cluster's metadata, both the cluster-wide values and this broker's
     overrides."""

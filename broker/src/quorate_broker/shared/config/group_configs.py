@@ -7,16 +7,16 @@ broker settings define the minimum and the maximum. Read next:
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from collections.abc import Mapping
 
 from quorate_broker.shared.config.dynamic_config import text_of
 from quorate_broker.shared.config.setting import Setting
 from quorate_broker.shared.config.settings import SETTINGS
+from quorate_broker.shared.data_classes import dataclass
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class GroupSetting:
     """A numeric group setting, with the broker settings for its default and its limits."""
 
@@ -27,7 +27,7 @@ class GroupSetting:
     maximum: Setting | None = None
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class GroupChoice:
     """A group setting whose values match a pattern, and that has no broker setting."""
 

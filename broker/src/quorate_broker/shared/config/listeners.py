@@ -24,6 +24,7 @@ from quorate_broker.shared.config.tls_files import (
     TlsFiles,
     is_version_list,
 )
+from quorate_broker.shared.data_classes import dataclass
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER")
@@ -33,7 +34,7 @@ ASSIGNED = ("{pod_info}", "{told}")
 """Placeholders for an advertised address that the running broker reads from `pod.info.dir`."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Field:
     """One field of a `[[listeners]]` table."""
 
@@ -126,7 +127,7 @@ FIELDS: dict[str, Field] = {
 REQUIRED = ("name", "port")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Listener:
     """One listener of the Kafka API: bind address, protocol, advertised address.
 

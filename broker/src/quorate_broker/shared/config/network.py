@@ -6,15 +6,16 @@ broker's node id and RPC address. Read next: `listeners`.
 
 from __future__ import annotations
 
-import dataclasses
 import re
+
+from quorate_broker.shared.data_classes import dataclass
 
 WILDCARD_HOSTS = frozenset({"0.0.0.0", "::", ""})
 SEED = re.compile(r"(?P<id>[0-9]{1,9})@(?P<address>.+)")
 PLACEHOLDERS = frozenset({"pod", "node_id", "ordinal"})
 
 
-@dataclasses.dataclass(frozen=True, slots=True, order=True)
+@dataclass(frozen=True, slots=True, order=True)
 class Address:
     """Host and port."""
 
@@ -25,7 +26,7 @@ class Address:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-@dataclasses.dataclass(frozen=True, slots=True, order=True)
+@dataclass(frozen=True, slots=True, order=True)
 class Seed:
     """A broker node that takes part in forming the cluster, and its inter-broker address."""
 

@@ -7,13 +7,13 @@ is printed after the setting's name. Read next: `settings`.
 
 from __future__ import annotations
 
-import dataclasses
 import enum
 import functools
 import sys
 import tomllib
 
 from quorate_broker.shared.config import listeners, network
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_INT64 = (1 << 63) - 1
 LEVELS = ("debug", "info", "warning", "error")
@@ -56,7 +56,7 @@ class Kind(enum.StrEnum):
     LEVELS = "list of levels"
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Setting:
     """One setting, with Kafka's name, its Admin API alias and its topic-level name, if any."""
 

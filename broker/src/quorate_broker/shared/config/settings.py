@@ -29,13 +29,14 @@ from quorate_broker.shared.config.definitions.transaction_settings import Transa
 from quorate_broker.shared.config.network import WILDCARD_HOSTS, Address, bare, parse_address
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Scope, Setting
 from quorate_broker.shared.config.tls_files import TlsFiles
+from quorate_broker.shared.data_classes import dataclass
 
 RACK_AWARE = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 REPLICA_SELECTORS = ("org.apache.kafka.common.replica.LeaderSelector", RACK_AWARE)
 """Kafka's two replica selectors. If no selector is set, consumers read from the leader."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Settings(
     BalancerSettings,
     RegistrySettings,

@@ -7,8 +7,9 @@ default, because a cloud client without keys would contact the cloud's metadata 
 
 from __future__ import annotations
 
-import dataclasses
 import re
+
+from quorate_broker.shared.data_classes import dataclass
 
 CREDENTIAL_SOURCES = ("files", "environment", "workload-identity")
 DEFAULT_TIMEOUT_MS = 60_000
@@ -19,7 +20,7 @@ _ENDPOINT = re.compile(r"https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:\d{1,5})?
 _NAME = re.compile(r"[A-Za-z0-9_-]{0,63}")
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StoreLocation:
     """The values of the settings `object.store.*` or `restore.store.*`. It contains no secret."""
 

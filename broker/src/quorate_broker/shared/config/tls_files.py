@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 from quorate_broker.shared.config.compatibility import mapping_rules
+from quorate_broker.shared.data_classes import dataclass
 
 CLIENT_AUTH = ("none", "requested", "required")
 TLS_VERSIONS = ("TLSv1.2", "TLSv1.3")
 DEFAULT_VERSIONS = ",".join(TLS_VERSIONS)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class TlsFiles:
     """The paths of the PEM files, and the requirements that the peer must meet. The options take
     the same values as in Kafka."""

@@ -27,6 +27,7 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from quorate_broker.shared import silence
 from quorate_broker.shared.config.store_location import StoreLocation
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.object_store import (
     client_config,
     cloud_errors,
@@ -45,7 +46,7 @@ _CLIENTS: Mapping[str, Any] = {"s3": S3Store, "gs": GCSStore, "az": AzureStore}
 _T = TypeVar("_T")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class _Needs:
     """What a store's errors have shown that it needs. Both cost CPU time, and some servers reject
     checksums, so neither is the default."""
@@ -54,7 +55,7 @@ class _Needs:
     relay: bool = False
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class _Connection:
     """A client, with what it was created from."""
 

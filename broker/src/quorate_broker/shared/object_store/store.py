@@ -8,13 +8,14 @@ the object. Read next: `opening`.
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import itertools
 import re
 from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Protocol
 
 from crc32c import crc32c
+
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_OBJECT_BYTES = 256 << 20
 """The maximum size of an object. Each object is written with one request, and may be read into
@@ -55,7 +56,7 @@ class ObjectNotFoundError(StoreError):
         self.key = key
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class StoredObject:
     """An entry of a listing. `modified_ms` is the time of the write on the store's clock."""
 

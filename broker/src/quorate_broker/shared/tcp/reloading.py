@@ -8,7 +8,6 @@ in use. Open connections are not affected. Read next: `tls`.
 
 from __future__ import annotations
 
-import dataclasses
 import datetime
 import hashlib
 import logging
@@ -17,6 +16,7 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from quorate_broker.shared.config.tls_files import TlsFiles
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp import x509
 from quorate_broker.shared.tcp.certificates import (
     CertificateError,
@@ -34,7 +34,7 @@ T = TypeVar("T")
 Stamp = tuple[tuple[int, int, int] | None, ...]
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class LoadedFile:
     """The version of a certificate file that is in use. The file on disk may be newer.
 

@@ -10,9 +10,10 @@ Read next: `certificates`.
 
 from __future__ import annotations
 
-import dataclasses
 import datetime
 from collections.abc import Iterator
+
+from quorate_broker.shared.data_classes import dataclass
 
 KEYWORDS = {
     "2.5.4.3": "CN",
@@ -50,7 +51,7 @@ MAX_OBJECT_ID_BYTES = 100
 limit, a crafted identifier of 90 KB would take seconds to format."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Certificate:
     """A certificate's names and validity. `subject_der` and `issuer_der` are used to order a
     chain."""

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import dataclasses
 import re
 
 from quorate_broker.cli.kafka_image.translation.properties import Properties, normalize, split
 from quorate_broker.shared import config
 from quorate_broker.shared.config.listeners import PROTOCOLS
 from quorate_broker.shared.config.network import WILDCARD_HOSTS, bare
+from quorate_broker.shared.data_classes import dataclass
 
 _ENTRY = re.compile(r"([\w-]+)://(\[[^]]+\]|[^:/]*):([0-9]{1,5})")
 _MAP = "listener.security.protocol.map"
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Listener:
     name: str
     address: config.Address

@@ -3,7 +3,6 @@ the controller's port carries all traffic between them. For ZooKeeper, see also 
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Collection, Sequence
 
 from quorate_broker.cli.kafka_image.translation.listeners import Listener
@@ -12,6 +11,7 @@ from quorate_broker.cli.kafka_image.translation.tls import Tls
 from quorate_broker.shared import config
 from quorate_broker.shared.config.loading.complete import LAST_BROKER_ID
 from quorate_broker.shared.config.network import SEED
+from quorate_broker.shared.data_classes import dataclass
 
 LOOPBACK = "127.0.0.1"
 _VOTERS = "controller.quorum.voters"
@@ -22,7 +22,7 @@ _PORT = config.Settings().rpc_port
 _OWN_NETWORK = ("QUORATE_RPC_HOST", "QUORATE_RPC_ADVERTISED_ADDRESS", "QUORATE_RPC_SSL_MODE")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class ZooKeeper:
     """What the variables say about a broker that may meet others in ZooKeeper."""
 

@@ -20,6 +20,7 @@ from quorate_broker.cli.kafka_image.volumes import SUBFOLDER
 from quorate_broker.shared import config
 from quorate_broker.shared.config.compatibility import kafka_settings
 from quorate_broker.shared.config.loading.mistakes import Source
+from quorate_broker.shared.data_classes import dataclass
 
 NODE_SETTINGS = ("authorizer.", "super.users", "allow.everyone.", "sasl.oauthbearer.")
 """The beginnings of the node's settings that have the same meaning in Kafka."""
@@ -43,7 +44,7 @@ _UNAPPLIED = (
 )
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Plan:
     settings: config.Settings
     folder: str

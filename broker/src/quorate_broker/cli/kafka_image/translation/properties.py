@@ -6,7 +6,6 @@ and mechanisms contain the last two, so this module treats all three as a dot.
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
@@ -18,6 +17,7 @@ from quorate_broker.shared.config.loading.load import (
     SERVICE_LINK_NAME,
     SERVICE_LINK_VALUE,
 )
+from quorate_broker.shared.data_classes import dataclass
 
 PREFIX = "KAFKA_"
 BITNAMI_PREFIX = "KAFKA_CFG_"
@@ -41,7 +41,7 @@ _NOT_OF_KAFKA = ("log.level", "log.format", "log.loggers", "cluster.name")
 _NO_SECURITY = re.compile(r"none|(([\w-]+:)?PLAINTEXT(, *|$))+", re.IGNORECASE)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Container:
     """What the translation needs from its surroundings."""
 

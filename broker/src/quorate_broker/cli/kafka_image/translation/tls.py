@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 from quorate_broker.cli.kafka_image.translation.listeners import Listener
 from quorate_broker.cli.kafka_image.translation.properties import Container, Properties, split
 from quorate_broker.shared.config.tls_files import TLS_VERSIONS
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp import certificates, x509
 
 SECRETS = "/etc/kafka/secrets"
@@ -14,7 +13,7 @@ SECRETS = "/etc/kafka/secrets"
 _INLINE = {"keystore": ("key", "certificate.chain"), "truststore": ("certificates",)}
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Tls:
     """The methods raise ConfigError."""
 

@@ -18,7 +18,8 @@ import enum
 import string
 import unicodedata
 from collections.abc import Callable
-from dataclasses import dataclass
+
+from quorate_broker.shared.data_classes import dataclass
 
 WORD = frozenset(string.ascii_letters + string.digits + "_")
 ALPHABET = WORD | frozenset(".-")

@@ -6,7 +6,6 @@ changes. Next: `manager`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.core.groups.consumer.member import Partition
@@ -14,6 +13,7 @@ from quorate_broker.core.groups.share import added_partitions
 from quorate_broker.core.wire import batch, codec
 from quorate_broker.core.wire.messages import group_records
 from quorate_broker.core.wire.messages import share_group_records as wire
+from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,6 @@ import errno
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
 from enum import StrEnum
 
 from msgspec import structs
@@ -59,6 +58,7 @@ from quorate_broker.core.log.segments.layout import Layout, Segment, segment_nam
 from quorate_broker.core.log.suspicion import COPIED, Suspicion
 from quorate_broker.core.wire import batch, ranges
 from quorate_broker.core.wire.batch import HEADER_SIZE
+from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.log.recovery.recovery")
 

@@ -10,11 +10,11 @@ Read next: `runtime.replicas.partition_health`, which does that.
 
 from __future__ import annotations
 
-import dataclasses
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 NAMED_TOPICS = 3
@@ -28,7 +28,7 @@ class Quorum(NamedTuple):
     min_in_sync: int = 1
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class FailurePoint:
     """A single point of failure: one broker, or the running brokers of `rack`."""
 

@@ -34,6 +34,7 @@ from quorate_broker.features.backups.store import progress
 from quorate_broker.interfaces.kafka.error_messages import message_of
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 
 T = TypeVar("T")
@@ -41,7 +42,7 @@ Send = Callable[[int, messages.Request], Awaitable[bytes]]
 """Sends a request to a broker, which may be this one. Raises BackupError."""
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class Uploads:
     """The state that the attempts of one backup share."""
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 import random
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable
@@ -29,6 +28,7 @@ from quorate_broker.features.backups.rules.formats import (
 )
 from quorate_broker.features.backups.store import concurrently, leases, reading
 from quorate_broker.features.tiering.store import unknown_objects
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.object_store.store import (
     ObjectNotFoundError,
     ObjectStore,
@@ -43,7 +43,7 @@ _DELETED_MS = 0
 begun."""
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class Deletion:
     """The result of a deletion."""
 

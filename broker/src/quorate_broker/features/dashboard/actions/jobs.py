@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import uuid
-from dataclasses import dataclass
 
 from starlette.exceptions import HTTPException
 
@@ -14,6 +13,7 @@ from quorate_broker.features.dashboard.user import Int32, Int64, Name, User
 from quorate_broker.features.dashboard.views.jobs import read_states
 from quorate_broker.interfaces.client import jobs
 from quorate_broker.interfaces.client.gateway import Partition
+from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,6 @@ from __future__ import annotations
 import hashlib
 import re
 import secrets
-from dataclasses import dataclass
 
 from starlette.requests import Request
 
@@ -25,6 +24,7 @@ from quorate_broker.core.security.sasl import (
     Identity,
 )
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
+from quorate_broker.shared.data_classes import dataclass
 
 PREFIX = "quorate-session-"
 SECRET_BYTES = 32

@@ -10,7 +10,6 @@ have happened, such as the cut of a backup that had the record. Read next: `serv
 
 from __future__ import annotations
 
-import dataclasses
 import hashlib
 import re
 from collections.abc import Collection, Mapping
@@ -23,6 +22,7 @@ from quorate_broker.features.erasure.rules.stored_ranges import ListedRanges, Ti
 from quorate_broker.features.erasure.shapes import HoldingKind, StoreHolding
 from quorate_broker.features.tiering.rules import keys
 from quorate_broker.interfaces.admin.shapes import format_time
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.object_store.store import StoredObject
 
 _UNOWNED: tuple[HoldingKind, ...] = ("no_backup", "no_topic", "dead_cluster")
@@ -103,7 +103,7 @@ class _Sorted(NamedTuple):
     deleted_since_ms: int | None = None
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class _Sum:
     objects: int = 0
     size: int = 0

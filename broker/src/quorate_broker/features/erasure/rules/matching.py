@@ -5,13 +5,13 @@ Aborted and trimmed records count too, because they are still stored. Read next:
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Callable, Collection, Iterator
 
 from quorate_broker.core.wire import batch, compression, records
 from quorate_broker.core.wire.limits import LIMITS
 from quorate_broker.features.erasure.rules.scope import Scope, Subject
 from quorate_broker.features.erasure.shapes import KeyPlace, PlaceKind
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 _ORIGIN_HEADERS = ("__dlq.errors.topic", "quorate.error.topic")
@@ -20,7 +20,7 @@ _IN_CLUSTER: tuple[PlaceKind, ...] = ("brokers", "dead_letters", "deleted_topics
 _UNREADABLE = (batch.BatchError, compression.CompressionError, records.RecordError)
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class Count:
     values: int = 0
     tombstones: int = 0

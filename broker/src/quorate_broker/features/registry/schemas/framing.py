@@ -9,7 +9,8 @@ from __future__ import annotations
 import io
 import uuid
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from quorate_broker.shared.data_classes import dataclass
 
 KEY_HEADER = "__key_schema_id"
 VALUE_HEADER = "__value_schema_id"

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import enum
-from dataclasses import dataclass
+
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_SCHEMA_BYTES = 1 << 20
 MAX_DEPENDENCIES = 500

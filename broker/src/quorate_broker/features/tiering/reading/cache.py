@@ -10,7 +10,6 @@ own records before it has fetched them. Read next: `chunks`.
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import enum
 import functools
 from collections import OrderedDict, deque
@@ -18,6 +17,7 @@ from collections.abc import Awaitable, Callable, Hashable
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from quorate_broker.shared import waiting
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_LOADING = 32
@@ -52,7 +52,7 @@ class Download(NamedTuple, Generic[T]):
     """Whether the result counts as unread until `mark_read` is called."""
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class _Entry:
     download: Download[Any]
     future: asyncio.Future[Any]

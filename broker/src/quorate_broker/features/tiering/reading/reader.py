@@ -23,6 +23,7 @@ from quorate_broker.features.tiering.rules.objects import DamagedObjectError, Ob
 from quorate_broker.shared import waiting
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.clock import Clock
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 from quorate_broker.shared.object_store.store import ObjectNotFoundError, ObjectStore
@@ -41,7 +42,7 @@ RECENT_MS = 300_000
 T = TypeVar("T")
 
 
-@dataclasses.dataclass(slots=True)
+@dataclass(slots=True)
 class ReadStats:
     """What the broker has read from the store since its start."""
 

@@ -7,16 +7,16 @@ follows from the restart benchmark, and `docs/reference/sizing.md` states it.
 from __future__ import annotations
 
 import collections
-import dataclasses
 
 from quorate_broker.core.metadata.image import Image
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_REPLICAS = 3_500
 """The number of partition replicas on one broker, including those of internal topics."""
 ADVICE = "Add brokers, or delete topics that you no longer need."
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Excess:
     """A broker that has more replicas than the limit."""
 

@@ -8,11 +8,10 @@ No broker depends on flanking nodes.
 
 from __future__ import annotations
 
-import dataclasses
-
 import msgspec
 
 from quorate_broker.interfaces.admin.flanking.processor_status import ProcessorStatus
+from quorate_broker.shared.data_classes import dataclass
 
 TIME_TO_LIVE_MS = 10_000
 REGISTER_INTERVAL_MS = 3_000
@@ -27,7 +26,7 @@ class RegistryFullError(Exception):
     """
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class FlankingNode:
     """The registration of a flanking node."""
 

@@ -7,7 +7,6 @@ docs/reference/metrics.md, and every label has a limited set of values (existing
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Iterable, Iterator, Sequence
 
 from prometheus_client import CollectorRegistry, generate_latest
@@ -29,6 +28,7 @@ from quorate_broker.interfaces.admin.view import (
     TlsPort,
     TransactionReport,
 )
+from quorate_broker.shared.data_classes import dataclass
 
 QUOTA_NAMES = {
     quotas.PRODUCER_BYTE_RATE: ("kafka_server_produce", "byte_rate", "Bytes per second produced"),
@@ -46,7 +46,7 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 PARTITION_LABELS = ("redpanda_namespace", "redpanda_topic", "redpanda_partition")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Snapshot:
     """The data of one scrape."""
 

@@ -13,7 +13,8 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_SAMPLES = 5_000
 """The limit on the samples of one client."""

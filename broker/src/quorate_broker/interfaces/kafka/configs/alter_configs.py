@@ -33,6 +33,7 @@ from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config import SETTINGS, Scope, topic_settings
 from quorate_broker.shared.config.loading.load import OTHER_NAMES
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _TIMEOUT_MS = 10_000
@@ -43,7 +44,7 @@ IsList = Callable[[str], bool]
 """A function that returns whether a setting is a list. Only lists allow APPEND and SUBTRACT."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Edit:
     """The requested changes to one resource. `put` sets values, and `drop` restores defaults."""
 

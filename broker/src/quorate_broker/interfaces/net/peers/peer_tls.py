@@ -24,7 +24,6 @@ Read next: `mesh`, `tcp.tls`.
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import logging
 import re
 import ssl
@@ -34,6 +33,7 @@ from quorate_broker.interfaces.net.peers.handshake import ANY_BROKER, BrokerName
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
 from quorate_broker.interfaces.net.rate_limited_log import RateLimitedLog
 from quorate_broker.shared.config.tls_files import TlsFiles
+from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp import certificates, tls, x509
 from quorate_broker.shared.tcp.certificates import CertificateError
 from quorate_broker.shared.tcp.optional_tls import OptionalTls
@@ -46,7 +46,7 @@ _URI = re.compile(r"quorate://(?P<cluster>[^/]{1,253})/brokers/(?P<id>[0-9]{1,9}
 FIRST_BYTE_TIMEOUT_S = 5.0
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class PeerContexts:
     """The server and client TLS contexts with this broker's certificate."""
 

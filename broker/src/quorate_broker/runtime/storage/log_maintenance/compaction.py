@@ -39,6 +39,7 @@ from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.config import TopicConfig
 from quorate_broker.shared.config.setting import MAX_INT64
+from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.maintenance.log_maintenance.compaction")
 
@@ -65,7 +66,7 @@ class ByteRateLimit:
             self._stop.wait(ahead_ms / 1000)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class _Obstacle:
     """Why a compaction has failed. It is repeated only once `may_retry` returns True."""
 

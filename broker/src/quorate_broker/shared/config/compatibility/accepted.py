@@ -9,10 +9,10 @@ Accepted values are stored like the values of other settings, but no code uses t
 
 from __future__ import annotations
 
-import dataclasses
 import re
 
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Scope, Setting
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_TEXT = 1 << 20
 """The maximum length of a list of throttled replicas. It is enough for 10,000 partitions."""
@@ -20,7 +20,7 @@ _MAX_INT32 = (1 << 31) - 1
 _REPLICAS = re.compile(r"\*|(\d+:\d+(,\d+:\d+)*)?", re.ASCII)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Accepted:
     """A setting without effect. It has the same default and range as in Kafka."""
 

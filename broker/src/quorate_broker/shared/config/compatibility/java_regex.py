@@ -9,7 +9,6 @@ Read next: `java_classes`, the named character classes; `mapping_rules`, which u
 
 from __future__ import annotations
 
-import dataclasses
 import re
 import unicodedata
 from collections.abc import Iterator, Mapping
@@ -18,6 +17,7 @@ import regex
 
 from quorate_broker.shared.config.compatibility import java_classes
 from quorate_broker.shared.config.compatibility.java_classes import ANY, negate
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_DEPTH = 30
 """The maximum nesting depth of groups and classes."""
@@ -33,7 +33,7 @@ _NOT_INSIDE_CRLF = r"(?!(?<=\r)\n)"
 _DOTTED_AND_DOTLESS_I = "iI\u0130\u0131"
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class JavaPattern:
     """A compiled expression."""
 

@@ -7,9 +7,10 @@ Read next: `security.principal_rules`, which applies the rules.
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from typing import TYPE_CHECKING
+
+from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_broker.shared.config.compatibility.java_regex import JavaPattern
@@ -25,7 +26,7 @@ _PART = re.compile(
 )
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class MappingRule:
     """One mapping rule. `pattern` is None for DEFAULT, which leaves the name unchanged."""
 

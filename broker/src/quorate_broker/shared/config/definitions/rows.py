@@ -13,17 +13,15 @@ import dataclasses
 from typing import Any, TypeVar, dataclass_transform
 
 from quorate_broker.shared.config.setting import Kind, Scope, Setting
+from quorate_broker.shared.data_classes import dataclass
 
 T = TypeVar("T")
 
 
 @dataclass_transform(frozen_default=True, kw_only_default=True)
 def section(cls: type[T]) -> type[T]:
-    """Declares a base class of `Settings`, which has fields but no instances of its own.
-
-    Generating the methods of a dataclass for each base class would slow down a broker's start.
-    """
-    return dataclasses.dataclass(frozen=True, kw_only=True, init=False, repr=False, eq=False)(cls)
+    """Declares a base class of `Settings`, which has fields but no instances of its own."""
+    return dataclass(frozen=True, kw_only=True)(cls)
 
 
 def row(name: str, kind: Kind, default: object, doc: str, **more: Any) -> Any:

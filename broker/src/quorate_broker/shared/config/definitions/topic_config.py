@@ -17,6 +17,7 @@ from quorate_broker.shared.config.definitions import schema_checks
 from quorate_broker.shared.config.definitions.rows import broker, row, section, shared, string
 from quorate_broker.shared.config.definitions.storage_settings import DAY_MS
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Scope, Setting
+from quorate_broker.shared.data_classes import dataclass
 
 WEEK_MS = 7 * DAY_MS
 ACCEPTS_DEAD_LETTERS = "errors.deadletterqueue.group.enable"
@@ -24,7 +25,7 @@ SAME_AS_TOTAL = -2
 """The value that makes a local retention limit equal to the topic's total retention limit."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TopicConfig:
     """The effective settings of one topic. Each field has the name of its topic setting."""
 

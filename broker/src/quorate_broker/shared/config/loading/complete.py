@@ -17,6 +17,7 @@ from quorate_broker.shared.config.definitions.security_settings import split_pri
 from quorate_broker.shared.config.listeners import Listener, resolve_listener
 from quorate_broker.shared.config.loading import unused_security
 from quorate_broker.shared.config.settings import Settings
+from quorate_broker.shared.data_classes import dataclass
 
 POD_ORDINAL = re.compile(r".*-(\d{1,5})")
 POD_ADDRESS = re.compile(
@@ -28,7 +29,7 @@ LAST_BROKER_ID = 99
 MAX_CLUSTER_NAME = 320
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Inconsistency:
     """A missing value, or values that conflict."""
 

@@ -11,12 +11,13 @@ Read next: `load`, which looks up the names and validates the values.
 from __future__ import annotations
 
 import bisect
-import dataclasses
 import json
 import re
 import tomllib
 from collections.abc import Iterator
 from typing import NoReturn
+
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_DEPTH = 32
 _BLANK = " \t\r\xa0\u202f\u200b\ufeff"
@@ -30,7 +31,7 @@ _WORD = re.compile(r"""[^\s:=,;"'{}\[\]]+""")
 _TYPOGRAPHIC = re.compile("[“”„‟‘’‚‛«»]")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Node:
     """A value and the line on which it begins. Lists and tables contain nodes."""
 
@@ -46,7 +47,7 @@ class Node:
         return self.value
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Fault:
     """A syntax error."""
 
@@ -61,7 +62,7 @@ class Fault:
 Table = dict[str, Node]
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Document:
     """The parsed values and the syntax errors."""
 

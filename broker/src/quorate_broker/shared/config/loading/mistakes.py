@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import dataclasses
 import enum
+
+from quorate_broker.shared.data_classes import dataclass
 
 
 class Source(enum.IntEnum):
@@ -16,7 +17,7 @@ class Source(enum.IntEnum):
     """Used for errors about a missing setting, which appears in none of the sources."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True, order=True)
+@dataclass(frozen=True, slots=True, order=True)
 class Origin:
     """Where a setting was set: `FILE:LINE`, the name of an environment variable, or `--set`."""
 
@@ -28,7 +29,7 @@ class Origin:
         return f"{self.name}:{self.line}" if self.line else self.name
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Mistake:
     """One configuration error, which prints as `PLACE: SETTING: message`."""
 

@@ -15,6 +15,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from quorate_broker.shared.config.loading import text_file
+from quorate_broker.shared.data_classes import dataclass
 
 MAX_CHARACTERS = 64 * 1024
 _COMMENT_MARKS = ("#", ";", "//")
@@ -23,7 +24,7 @@ _GROUP = re.compile(r"group\s([^=]+)=(.*)", re.IGNORECASE)
 _HEADING = re.compile(r"(user ?)?name:password", re.IGNORECASE)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Entry:
     """A user in a users file."""
 

@@ -6,7 +6,6 @@ different lines. Read next: `load`.
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from collections.abc import Iterator
 
@@ -14,11 +13,12 @@ from quorate_broker.shared.config import listeners
 from quorate_broker.shared.config.loading import located
 from quorate_broker.shared.config.loading.located import Fault, Node, Table
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Setting
+from quorate_broker.shared.data_classes import dataclass
 
 LISTS = (Kind.STRINGS, Kind.SEEDS, Kind.LEVELS)
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class InvalidValue:
     """An error in a value, with its line."""
 
