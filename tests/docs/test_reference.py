@@ -7,8 +7,10 @@ import re
 
 import pytest
 
+from quorate_broker.cli.grammar import index
 from quorate_broker.core.metadata import records
 from quorate_broker.core.wire.apis import APIS
+from quorate_broker.shared.config.settings import SETTINGS
 from quorate_testbed import charts, pages
 from quorate_testbed.generators.reference import FOLDER, PAGES
 from quorate_testkit.broker.kafka import kafka_apis
@@ -26,6 +28,25 @@ def first_column(page: str) -> set[str]:
 def test_topic_settings_are_listed_under_the_names_that_kafka_has_for_them() -> None:
     names = {"retention.ms", "cleanup.policy", "segment.bytes", "flush.messages", "write.caching"}
     assert names <= first_column("topic-settings.md")
+
+
+def test_every_broker_setting_is_described_on_one_of_the_two_pages() -> None:
+    defaults = set(re.findall(r"^\| `\S+` \| `(\S+)` ", PAGES["topic-settings.md"](), re.MULTILINE))
+    assert SETTINGS.keys() - first_column("settings.md") - defaults == set()
+
+
+def test_the_section_of_a_command_names_all_its_options() -> None:
+    sections = PAGES["quorate.md"]().split("\n## ")[-len(index.COMMANDS) :]
+    for command, section in zip(index.COMMANDS.values(), sections, strict=True):
+        flags = {option.flags[-1] for option in command.options if not option.is_positional}
+        assert flags <= set(re.findall(r"--[\w-]+", section)), section
+
+
+def test_an_object_that_occurs_twice_has_its_fields_listed_once() -> None:
+    fields = first_column("brokercluster.md")
+    assert {"template.pod.spec.hostUsers", "flanking.template.pod"} <= fields
+    assert "flanking.template.pod.spec.hostUsers" not in fields
+    assert "Has the fields of `template.pod`." in PAGES["brokercluster.md"]()
 
 
 def test_every_supported_feature_level_is_listed() -> None:

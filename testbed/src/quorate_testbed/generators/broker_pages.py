@@ -1,6 +1,7 @@
 """The reference pages about the broker: settings, topic settings, Kafka APIs, feature levels."""
 
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 import quorate_broker
@@ -9,10 +10,11 @@ from quorate_broker.core.metadata.settings import features
 from quorate_broker.core.wire.apis import APIS
 from quorate_broker.interfaces.kafka import dispatch
 from quorate_broker.shared.config import document
+from quorate_broker.shared.config import settings as settings_registry
 from quorate_broker.shared.config.compatibility import accepted
 from quorate_broker.shared.config.definitions.topic_config import TOPIC_ONLY, TOPIC_SETTINGS
 from quorate_broker.shared.config.dynamic_config import text_of
-from quorate_broker.shared.config.setting import Setting
+from quorate_broker.shared.config.setting import Scope, Setting
 from quorate_testbed.generators import tables
 from quorate_testkit.broker.kafka import kafka_apis
 
@@ -40,29 +42,34 @@ max.connections = 5000
 The bind address `::` means all IPv4 and IPv6 addresses of the machine. If the bind address is a
 host name, the node binds to all addresses that the name resolves to.
 
-The scope of a setting determines where its value is stored:
-
-| Scope | Where the value is stored |
-|---|---|
-| node | Each node reads the value from its own configuration. |
-| broker | The cluster metadata stores a value for all brokers, which a broker can override. |
-| cluster | The cluster metadata stores one value for the whole cluster. |
-| topic | The cluster metadata stores a default, which a topic can override. |
-
-For settings that are stored in the metadata, the file provides only the initial value when the
-cluster is formed. To change the value later, use a Kafka admin client, `rpk cluster config` or
+Each node reads the [node settings](#node-settings) from its own configuration. All other settings
+are stored in the cluster's metadata, and the file provides only their initial values when the
+cluster is formed. To change such a value later, use a Kafka admin client, `rpk cluster config` or
 [`spec.config`](../guides/roll-and-upgrade.md#change-broker-settings).
 
-## All settings
 Some descriptions mention the [native data path](data-path.md), which is the part of the broker that
 is written in Rust, or the [feature level](feature-levels.md), which is the version of the cluster's
 metadata.
+"""
+SCOPES = {
+    Scope.NODE: "## Node settings",
+    Scope.BROKER: "## Settings that a broker can override\n"
+    "The metadata stores a value for all brokers, and optionally another one for each broker.",
+    Scope.CLUSTER: "## Cluster settings\nThe metadata stores one value for the whole cluster.",
+}
+RESTARTS = {
+    True: "A change of these settings needs a restart:",
+    False: "A change of these settings takes effect without a restart:",
+}
+TOPIC_DEFAULTS = """
+## Defaults of topic settings
+These settings are the defaults of [topic settings](topic-settings.md#supported-settings), and are
+described with them. A change takes effect without a restart.
 """
 LOGGERS = """
 ## Loggers
 A logger's full name is `quorate_broker`, its prefix and its name, such as
 `quorate_broker.net.peers.dialer`. A level in `log.loggers` also applies to all loggers below the
-name. A name stays the same when its module moves, and the table adds the file if it has another
 name. Each processor logs as `quorate_broker.processors.NAME`.
 """
 LISTENERS = """
@@ -181,28 +188,42 @@ def settings() -> str:
     return tables.page(
         tables.title("Broker settings", "quorate_broker.shared.config"),
         SETTINGS,
-        document.markdown(),
+        *_list_settings(),
         LISTENERS,
         document.listeners_markdown(),
         KAFKA_ONLY,
         document.kafka_markdown(),
         LOGGERS,
-        tables.table(("prefix", "folder of the modules", "loggers"), _list_loggers()),
+        tables.table(("prefix", "loggers"), _list_loggers()),
     )
 
 
-def _list_loggers() -> list[tuple[str, str, str]]:
-    root = Path(quorate_broker.__file__).parent
-    groups: dict[tuple[str, str], list[str]] = {}
-    for file in sorted(root.rglob("*.py")):
+def _list_settings() -> Iterator[str]:
+    """Yields a section for each scope. Only the page of topic settings describes their defaults."""
+    head = ("setting", "type", "default", "valid values", "description")
+    for scope, heading in SCOPES.items():
+        yield heading
+        in_scope = [row for row in settings_registry.SETTINGS.values() if row.scope == scope]
+        for needs_restart, sentence in RESTARTS.items():
+            rows = [row for row in in_scope if row.needs_restart == needs_restart]
+            if rows:
+                yield sentence
+                yield tables.table(
+                    head, ((tables.code(row.name), *document.cells(row)) for row in rows)
+                )
+    defaults = [row for row in settings_registry.SETTINGS.values() if row.scope not in SCOPES]
+    assert all(row.topic_name and not row.needs_restart for row in defaults)
+    yield TOPIC_DEFAULTS
+    yield tables.paragraph(", ".join(sorted(tables.code(row.name) for row in defaults)))
+
+
+def _list_loggers() -> list[tuple[str, str]]:
+    groups: dict[str, set[str]] = {}
+    for file in Path(quorate_broker.__file__).parent.rglob("*.py"):
         for name in re.findall(r'getLogger\("quorate_broker\.([\w.]+)"\)', file.read_text()):
             prefix, _, last = name.rpartition(".")
-            text = f"`{last}`" if last == file.stem else f"`{last}` ({file.name})"
-            groups.setdefault((prefix, str(file.parent.relative_to(root))), []).append(text)
-    return [
-        (tables.code(prefix), tables.code(folder), ", ".join(names))
-        for (prefix, folder), names in sorted(groups.items())
-    ]
+            groups.setdefault(prefix, set()).add(tables.code(last))
+    return [(tables.code(prefix), ", ".join(sorted(groups[prefix]))) for prefix in sorted(groups)]
 
 
 def topic_settings() -> str:

@@ -1,7 +1,8 @@
 """The reference pages that come from schemas: the fields of the resources, and chart values."""
 
+import collections
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import yaml
@@ -56,10 +57,12 @@ def _sections(name: str, schema: Schema) -> Iterator[str]:
     """A table of the direct fields, followed by a section for each field that has nested ones."""
     yield f"## {name}"
     yield tables.paragraph(schema["description"])
-    direct, nested = [], []
+    originals = _find_originals(schema)
+    direct = []
+    nested = []
     for field, node in schema["properties"].items():
-        cells = _field(field, node, schema)
-        if rows := [_field(*one) for one in _descendants(field, node)]:
+        cells, *rows = _rows(field, node, schema, originals)
+        if rows:
             cells = (f"[{cells[0]}](#{name}{field.lower()})", *cells[1:])
             nested += [f"### {name}.{field}", tables.table(FIELD_COLUMNS, rows)]
         direct.append(cells)
@@ -67,19 +70,54 @@ def _sections(name: str, schema: Schema) -> Iterator[str]:
     yield from nested
 
 
-def _descendants(path: str, node: Schema) -> Iterator[tuple[str, Schema, Schema]]:
-    """The path, schema and parent of every field below `node`, depth first."""
+def _children(path: str, node: Schema) -> Iterator[tuple[str, Schema, Schema]]:
+    """The path, schema and parent of each field of an object, or of the objects in a list."""
     if node.get("type") == "array":
-        yield from _descendants(f"{path}[]", node.get("items", {}))
+        yield from _children(f"{path}[]", node.get("items", {}))
     elif path != "config":  # its schema declares settings only so that CEL rules can see them
         for name, child in node.get("properties", {}).items():
             yield f"{path}.{name}", child, node
-            yield from _descendants(f"{path}.{name}", child)
 
 
-def _field(path: str, node: Schema, parent: Schema) -> tuple[str, ...]:
-    is_required = path.rpartition(".")[2] in parent.get("required", ())
-    return tables.code(path), "**required** " * is_required + _type(node), node["description"]
+def _find_originals(schema: Schema) -> dict[str, str]:
+    """Maps each field that repeats the nested fields of another one to that other field, which is
+    the one nearest to the top."""
+    first_paths: dict[str, str] = {}
+    originals = {}
+    waiting = collections.deque(schema["properties"].items())
+    while waiting:
+        path, node = waiting.popleft()
+        children = list(_children(path, node))
+        if len(children) > 1 and not _is_open(children[0][2]):
+            parent = children[0][2]
+            shape = json.dumps([parent["properties"], parent.get("required")])
+            if first_paths.setdefault(shape, path) != path:
+                originals[path] = first_paths[shape]
+                continue
+        waiting.extend((child_path, child) for child_path, child, _ in children)
+    return originals
+
+
+def _is_open(node: Schema) -> bool:
+    """Whether the object takes more fields than its schema lists, as a container does."""
+    return bool(node.get("x-kubernetes-preserve-unknown-fields"))
+
+
+def _rows(
+    path: str, node: Schema, parent: Schema, originals: Mapping[str, str]
+) -> Iterator[tuple[str, ...]]:
+    """The row of a field, followed by those of all fields below it, depth first."""
+    kind = _type(node)
+    if path.rpartition(".")[2] in parent.get("required", ()):
+        kind = f"**required** {kind}"
+    # `kubectl explain` needs the values in the description, but this page has them in the type.
+    description = node["description"].replace(f" One of {', '.join(node.get('enum', ()))}.", "")
+    if path in originals:
+        yield tables.code(path), kind, f"{description} Has the fields of `{originals[path]}`."
+        return
+    yield tables.code(path), kind, description
+    for child in _children(path, node):
+        yield from _rows(*child, originals)
 
 
 def _type(node: Schema) -> str:
