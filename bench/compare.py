@@ -8,17 +8,12 @@
     compare.py --page FILE            write the page again from results, without measuring
     compare.py --kind restarts [--system NAME] [--partitions N] [--event NAME]
                                       restarts under load, also beside the previous release
-    compare.py --kind applications [--system NAME] [--load NAME] [--seconds N]
-                                      commits, transactions, racks, share groups and more
-    compare.py --kind costs [--load NAME]    what TLS, partitions, tiered storage and more cost
-    compare.py --kind mirroring [--load NAME]    lag, promotion, and a copy beside MirrorMaker 2
-    compare.py --kind old-clusters [--load NAME] [--megabytes N] [--seconds N]
-                                      new replicas, backlogs and compaction of accumulated data
+    compare.py --kind costs [--load NAME]    what TLS, partitions, schema checks and more cost
     compare.py --kind links [--load NAME] [--system NAME]
-                                      long, narrow and full links, and 12 and 24 brokers
+                                      long and full links, and 12 and 24 brokers
     compare.py --kind crowds [--load NAME | --matrix] [--crowd NAME] [--seconds N]
                                       careless applications beside a well-behaved one
-    compare.py --publish FILE         add results of one of these seven kinds to its page
+    compare.py --publish FILE         add results of one of these four kinds to its page
 
 An interrupted run goes on where it was if it is started again on the same commit. Read next:
 `comparison/cases.py`.
@@ -40,8 +35,6 @@ import zlib
 from collections.abc import Sequence
 
 from comparison import cases, charts, load_programs, page, results, runs, systems
-from comparison.applications import bulk, tables
-from comparison.applications import series as applications
 from comparison.cases import Scope
 from comparison.costs import series as costs
 from comparison.crowds.crowds import CROWDS
@@ -80,9 +73,7 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
         "--kind", choices=(*cases.FULL.kinds, *page.FILES), help="these figures alone"
     )
     of_sections = (name for section in page.SECTIONS.values() for name in section.cases)
-    parser.add_argument(
-        "--load", choices=(*loads.LOADS, *bulk.CASES, *of_sections), nargs="+", action="extend"
-    )
+    parser.add_argument("--load", choices=(*loads.LOADS, *of_sections), nargs="+", action="extend")
     parser.add_argument("--seconds", type=int, help="of each round of a load")
     parser.add_argument(
         "--warm-up", type=int, nargs=2, metavar=("FIRST", "OTHER"), help="most seconds for a load"
@@ -105,14 +96,8 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
 
 
 def check_kind(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> None:
-    if chosen.system == PREVIOUS and chosen.kind not in page.FILES:
-        parser.error("--system previous needs --kind restarts or --kind applications")
-    if chosen.kind != cases.APPLICATIONS and set(chosen.load or ()) & set(bulk.CASES):
-        parser.error(f"the loads {' and '.join(bulk.CASES)} need --kind applications")
-    if chosen.kind == cases.APPLICATIONS and (
-        chosen.pure_python or chosen.client or chosen.brokers
-    ):
-        parser.error("--kind applications takes none of --pure-python, --client and --brokers")
+    if chosen.system == PREVIOUS and chosen.kind != cases.RESTARTS:
+        parser.error("--system previous needs --kind restarts")
     if chosen.kind != cases.CROWDS and (chosen.crowd or chosen.matrix):
         parser.error("--crowd and --matrix need --kind crowds")
     if chosen.kind != cases.RESTARTS:
@@ -129,9 +114,8 @@ def check_costs(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> 
         if any((name in section.cases) != (chosen.kind == kind) for name in chosen.load or ()):
             names = ", ".join(section.cases)
             parser.error(f"--kind {kind}, and no other kind, has the loads {names}")
-    refused_sizes = {cases.OLD_CLUSTERS: (), cases.CROWDS: ("megabytes",)}
-    sizes = refused_sizes.get(chosen.kind, ("seconds", "megabytes"))
-    system = () if chosen.kind == cases.LINKS and chosen.system != PREVIOUS else ("system",)
+    sizes = ("megabytes",) if chosen.kind == cases.CROWDS else ("seconds", "megabytes")
+    system = () if chosen.kind == cases.LINKS else ("system",)
     for name in ("pure_python", "base", *system, "client", "brokers", *sizes):
         if chosen.kind in page.SECTIONS and getattr(chosen, name):
             parser.error(f"--kind {chosen.kind} does not take --{name.replace('_', '-')}")
@@ -151,9 +135,6 @@ def scope_of(chosen: argparse.Namespace) -> Scope:
     scope = cases.COMMITS if chosen.base or chosen.pure_python else cases.FULL
     if chosen.quick:
         scope = dataclasses.replace(cases.QUICK, kinds=scope.kinds, clients=scope.clients)
-    if chosen.kind == cases.APPLICATIONS:
-        quick = dataclasses.replace(scope, loads=applications.LOADS)
-        scope = quick if chosen.quick else applications.SCOPE
     return narrowed(scope, chosen)
 
 
@@ -302,16 +283,6 @@ def open_results(
     return found, file
 
 
-def measure_applications(chosen: argparse.Namespace) -> None:
-    debian.install(debian.C_COMPILER)
-    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as made:
-        versions, create = prepare_with_previous(chosen, pathlib.Path(made))
-        found, file = open_results(chosen, versions, scope_of(chosen))
-        applications.measure_all(found, file, create, pathlib.Path(made))
-    for chart in tables.charts(found):
-        print(f"\n{chart.title}\n{page.table(chart, tables.columns(chart))}")
-
-
 def measure_restarts(chosen: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory(prefix="quorate-bench-") as made:
         versions, create = prepare_with_previous(chosen, pathlib.Path(made))
@@ -337,9 +308,7 @@ def measure_costs(chosen: argparse.Namespace, kind: str) -> None:
     scope = Scope(
         rounds, kinds=(kind,), are_loads_tiny=chosen.quick, only_system=chosen.system or ""
     )
-    scope = dataclasses.replace(
-        scope, old_megabytes=chosen.megabytes or 0, old_seconds=chosen.seconds or 0
-    )
+    scope = dataclasses.replace(scope, crowd_seconds=chosen.seconds or 0)
     scope = dataclasses.replace(scope, only_crowds=tuple(chosen.crowd or ()))
     usual = () if chosen.matrix else section.usual
     versions = dict.fromkeys(chosen.load or usual or section.cases, repository.commit())
@@ -373,8 +342,6 @@ def main(arguments: Sequence[str] | None = None) -> None:
         if chosen.publish:
             for file in chosen.publish:
                 print(f"written: {page.publish(results.load(file), chosen.docs)}")
-        elif chosen.kind == cases.APPLICATIONS:
-            measure_applications(chosen)
         elif chosen.kind in page.SECTIONS:
             measure_costs(chosen, chosen.kind)
         elif chosen.kind == cases.RESTARTS:

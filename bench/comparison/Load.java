@@ -40,7 +40,6 @@ class Load {
                 result = switch (words[0]) {
                     case "produce" -> produce(order);
                     case "fetch" -> fetch(order);
-                    case "read" -> read(order);
                     case "steady" -> steady(order);
                     case "open" -> (everyday = new Everyday(order)).open(order);
                     case "offer" -> everyday.offer(order);
@@ -73,7 +72,6 @@ class Load {
             new Random().nextBytes(value);
         }
         int partitions = number(order, "partitions");
-        int repeats = optional(order, "repeats_key_every");
         int each = Math.max(1, batch / pool[0].length);
         AtomicReference<Exception> failure = new AtomicReference<>();
         Callback callback = (place, error) -> failure.compareAndSet(null, error);
@@ -81,8 +79,7 @@ class Load {
         try (var producer = producer(order, settings)) {
             for (int i = 0; i < number(order, "records"); i++) {
                 int partition = i / each % partitions;
-                byte[] key = repeats == 0 ? null : Integer.toString(i % repeats == 0 ? 0 : i).getBytes();
-                producer.send(new ProducerRecord<>(order.get("topic"), partition, key, pool[i % POOL]), callback);
+                producer.send(record(order, partition, pool[i % POOL]), callback);
             }
             producer.flush();
             long took = System.nanoTime() - began;
@@ -112,23 +109,6 @@ class Load {
                 left -= found;
             }
             return seconds(System.nanoTime() - began);
-        }
-    }
-
-    /** Reads partition 0 from its start to its end several times, and counts the records. */
-    private static String read(Map<String, String> order) {
-        Map<String, Object> settings = Map.of("bootstrap.servers", order.get("bootstrap"), "fetch.max.wait.ms", 10);
-        TopicPartition partition = new TopicPartition(order.get("topic"), 0);
-        ByteArrayDeserializer bytes = new ByteArrayDeserializer();
-        try (var consumer = new KafkaConsumer<>(settings, bytes, bytes)) {
-            consumer.assign(List.of(partition));
-            long end = consumer.endOffsets(List.of(partition)).get(partition), records = 0;
-            for (int i = 0; i < number(order, "times"); i++) {
-                for (consumer.seek(partition, 0); consumer.position(partition) < end; ) {
-                    records += consumer.poll(PATIENCE).count();
-                }
-            }
-            return "{\"records\": " + records + "}";
         }
     }
 

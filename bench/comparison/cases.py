@@ -17,16 +17,10 @@ EVERYDAY, HIGHEST_RATE = "everyday", "highest-rate"
 START, PRODUCE, FETCH, LATENCY, FAILOVER = "start", "produce", "fetch", "latency", "failover"
 RESTARTS = "restarts"
 """The kind of the cases in `restarts/`, which have their own clusters and results file."""
-APPLICATIONS = "applications"
-"""The kind of the cases in `applications/`, which also have their own clusters and file."""
 COSTS = "costs"
 """The kind of the cases in `costs/`, which measure Quorate alone and have their own file."""
-MIRRORING = "mirroring"
-"""The kind of the cases in `mirroring/`, which run like those in `costs/`."""
-OLD_CLUSTERS = "old-clusters"
-"""The kind of the cases in `old_clusters/`, which also run like those in `costs/`."""
 LINKS = "links"
-"""The kind of the cases in `links/`, which also run like those in `costs/`."""
+"""The kind of the cases in `links/`, which run like those in `costs/`."""
 CROWDS = "crowds"
 """The kind of the cases in `crowds/`, which also run like those in `costs/`."""
 JAVA, LIBRDKAFKA = "java", "librdkafka"
@@ -92,10 +86,8 @@ class Scope:
     """How long each rate is tried in the search for the highest one."""
     rate_limit: int = 1_000_000
     """The search tries no higher rate."""
-    old_megabytes: int = 0
-    """If not 0, it replaces the amount of data in each case of an old cluster."""
-    old_seconds: int = 0
-    """If not 0, it replaces the duration of the long run, or the time of each crowd."""
+    crowd_seconds: int = 0
+    """If not 0, it replaces the time of each crowd."""
     only_system: str = ""
     """If set, the cases of limited links leave the other system out."""
     only_crowds: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""The text of the report: the main page with its plots, and one page for each other kind."""
+"""The text of the report: the main page with its plots, and the tables of the other kinds."""
 
 from __future__ import annotations
 
@@ -7,18 +7,13 @@ import textwrap
 from collections.abc import Mapping, Sequence
 
 from comparison import charts, results, summary, svg
-from comparison.applications import tables
-from comparison.applications.series import LOADS as OWN_LOADS
 from comparison.cases import (
-    APPLICATIONS,
     COSTS,
     CROWDS,
     IN_FLIGHT,
     JAVA,
     LIBRDKAFKA,
     LINKS,
-    MIRRORING,
-    OLD_CLUSTERS,
     PARTITIONS,
     RESTARTS,
 )
@@ -28,8 +23,6 @@ from comparison.costs.case import Table
 from comparison.crowds import series as crowds
 from comparison.everyday import loads
 from comparison.links import series as links
-from comparison.mirroring import series as mirroring
-from comparison.old_clusters import series as old_clusters
 from comparison.restarts import report
 from comparison.results import Results, Spread
 from quorate_testkit.broker import repository
@@ -45,10 +38,8 @@ INTRODUCTION = (
     " is ahead. Quorate syncs each record to disk before it acknowledges it, and Kafka does not."
 )
 OTHER_PAGES = (
-    "Other pages cover [restarts](benchmarks-restarts.md),"
-    " [applications](benchmarks-applications.md), [old clusters](benchmarks-old-clusters.md),"
-    " [mirroring](benchmarks-mirroring.md), [limited links](benchmarks-links.md) and the"
-    " [costs of features](benchmarks-costs.md)."
+    "Other pages cover [restarts](benchmarks-restarts.md), the"
+    " [costs of features and links](benchmarks-costs.md), and [crowds](sizing.md#crowds)."
 )
 METHOD = (
     "Each case has {rounds} rounds. Each table shows the median, with the minimum and the maximum"
@@ -98,18 +89,13 @@ NOTES = {
     " steady rate. The brokers and the client (librdkafka) use their default settings.",
 }
 FILES = {
-    APPLICATIONS: tables.FILE,
     RESTARTS: report.FILE,
     COSTS: costs.FILE,
-    MIRRORING: mirroring.FILE,
-    OLD_CLUSTERS: old_clusters.FILE,
     LINKS: links.FILE,
     CROWDS: crowds.FILE,
 }
 """The results files of the kinds that can be published alone."""
 SECTIONS = {
-    MIRRORING: mirroring.SECTION,
-    OLD_CLUSTERS: old_clusters.SECTION,
     COSTS: costs.SECTION,
     LINKS: links.SECTION,
     CROWDS: crowds.SECTION,
@@ -118,8 +104,8 @@ SECTIONS = {
 WIDTH = 120
 END = "<!-- make bench rewrites everything above this line and keeps everything below it. -->"
 """Separates the generated part of the page from the instructions below it."""
-BEGIN_CROWDS = "<!-- make bench writes the results of the crowds from here -->\n"
-END_CROWDS = "<!-- to here. -->"
+BEGIN_SECTION = "<!-- make bench writes the results of the {kind} from here -->\n"
+END_SECTION = "<!-- to here. -->"
 
 
 def page(found: Results) -> str:
@@ -175,20 +161,6 @@ def _name_version(commit: str) -> str:
     return "an earlier version of Quorate"
 
 
-def _applications(measured: Results) -> list[str]:
-    header = measured.header
-    found = Results(header, [one for one in measured.samples if one.case.load in OWN_LOADS])
-    filled = tables.INTRODUCTION.format(machine=header.machine, scope=header.scope, folder=FOLDER)
-    filled += _describe_systems(found)
-    parts = ["# Benchmarks: applications", "", _fill(filled), "", *_describe_loads(found), ""]
-    for chart in tables.charts(found):
-        parts += [f"## {chart.title}", ""]
-        if note := tables.NOTES.get(chart.name):
-            parts += [_fill(note), ""]
-        parts += [table(chart, tables.columns(chart)), ""]
-    return parts
-
-
 def _restarts(found: Results) -> list[str]:
     parts = ["# Benchmarks: restarts", ""]
     for paragraph in report.INTRODUCTION:
@@ -207,10 +179,10 @@ def costs_section(found: Results) -> str:
     if section is crowds.SECTION:
         worst = _case_table("cluster and size", crowds.condense(found))
         return f"{_fill(introduction)}\n\n{worst}\n"
-    parts = [f"# Benchmarks: {section.title.lower()}", "", _fill(introduction), ""]
+    parts = [_fill(introduction), ""]
     for name, case in section.cases.items():
         if rows := case.present(costs.table(found, name)):
-            parts += [f"## {case.title}", "", _fill(case.description), ""]
+            parts += [f"### {case.title}", "", _fill(case.description), ""]
             parts += [_case_table(f"`--load {name}`", rows), ""]
     return "\n".join(parts)
 
@@ -229,11 +201,11 @@ def page_of_kind(kind: str, found: Results) -> str:
     """Returns the page of one of the kinds in `FILES`."""
     if kind in SECTIONS:
         return costs_section(found)
-    return "\n".join(_restarts(found) if kind == RESTARTS else _applications(found))
+    return "\n".join(_restarts(found))
 
 
 def path_of_kind(kind: str, folder: pathlib.Path) -> pathlib.Path:
-    return folder / (crowds.PAGE if kind == CROWDS else f"benchmarks-{kind}.md")
+    return folder / (SECTIONS[kind].page if kind in SECTIONS else report.PAGE)
 
 
 def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
@@ -241,19 +213,24 @@ def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
     kinds = {case.kind for case in new.cases()}
     if len(kinds) != 1 or (kind := kinds.pop()) not in FILES:
         raise ValueError(f"--publish takes only results of {' or '.join(FILES)}; use --page")
-    merge = costs.merge if kind in SECTIONS else report.merge
-    merged = merge(published(folder, kind), new)
+    if kind in SECTIONS:
+        merged = costs.keep_cases(costs.merge(published(folder, kind), new), SECTIONS[kind])
+    else:
+        merged = report.merge(published(folder, kind), new)
     results.save(folder / FOLDER / FILES[kind], merged)
-    write_page = _write_crowds if kind == CROWDS else _write_text
-    return write_page(path_of_kind(kind, folder), page_of_kind(kind, merged))
+    file = path_of_kind(kind, folder)
+    if kind in SECTIONS:
+        return _write_section(file, kind, page_of_kind(kind, merged))
+    return _write_text(file, page_of_kind(kind, merged))
 
 
-def _write_crowds(file: pathlib.Path, generated: str) -> pathlib.Path:
-    before, _, rest = file.read_text().partition(BEGIN_CROWDS)
-    _, end, after = rest.partition(END_CROWDS)
+def _write_section(file: pathlib.Path, kind: str, generated: str) -> pathlib.Path:
+    begin = BEGIN_SECTION.format(kind=kind)
+    before, _, rest = file.read_text().partition(begin)
+    _, end, after = rest.partition(END_SECTION)
     if not end:
-        raise ValueError(f"{file} lacks the lines {BEGIN_CROWDS.strip()} and {END_CROWDS}")
-    file.write_text(f"{before}{BEGIN_CROWDS}{generated}\n{END_CROWDS}{after}")
+        raise ValueError(f"{file} lacks the lines {begin.strip()} and {END_SECTION}")
+    file.write_text(f"{before}{begin}{generated}\n{END_SECTION}{after}")
     return file
 
 

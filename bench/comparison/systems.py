@@ -88,11 +88,6 @@ class Quorate:
         return self._cluster.bootstrap
 
     @property
-    def admin_url(self) -> str:
-        """The address of the first broker's Admin API."""
-        return self._cluster.url(1)
-
-    @property
     def registry_port(self) -> int:
         """The port of the first broker's schema registry."""
         return self._cluster.nodes[1].ports["registry-port"]

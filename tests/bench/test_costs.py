@@ -7,7 +7,7 @@ import pytest
 
 import compare
 from comparison import page, results
-from comparison.cases import COSTS, CROWDS, MIRRORING, Case, Scope
+from comparison.cases import COSTS, CROWDS, LINKS, Case, Scope
 from comparison.costs import series
 from comparison.costs.case import relative_to_default
 from comparison.results import Header, Results, Sample, Spread
@@ -34,22 +34,26 @@ def test_the_page_mixes_no_machines_and_takes_no_quick_run():
         series.merge(None, measured("idle", "a", 1, is_quick=True))
 
 
-@pytest.mark.parametrize("size", ["old_megabytes", "old_seconds"])
-def test_a_run_of_another_size_is_not_published(size):
-    with pytest.raises(ValueError, match="--megabytes and --seconds"):
-        series.merge(None, Results(Header({}, Scope(**{size: 5}), "a machine")))
+def test_a_run_of_another_duration_is_not_published():
+    with pytest.raises(ValueError, match="--seconds"):
+        series.merge(None, Results(Header({}, Scope(crowd_seconds=5), "a machine")))
 
 
-@pytest.mark.parametrize("kind", [COSTS, MIRRORING])
+def test_the_results_of_a_removed_case_are_dropped():
+    both = series.merge(measured("gone", "a", 1), measured("idle", "a", 2))
+    assert series.keep_cases(both, series.SECTION) == measured("idle", "a", 2)
+
+
+@pytest.mark.parametrize("kind", [COSTS, LINKS])
 def test_the_page_shows_the_published_results_of_every_case(kind):
     found = page.published(compare.DOCS, kind)
     assert {sample.system for sample in found.samples} == set(page.SECTIONS[kind].cases)
 
 
-@pytest.mark.parametrize("kind", [kind for kind in page.FILES if kind != CROWDS])
+@pytest.mark.parametrize("kind", page.FILES)
 def test_the_page_of_a_kind_is_made_from_its_results(kind):
     made = page.page_of_kind(kind, page.published(compare.DOCS, kind))
-    assert page.path_of_kind(kind, compare.DOCS).read_text().startswith(made)
+    assert f"{made}\n<!-- " in page.path_of_kind(kind, compare.DOCS).read_text()
 
 
 def test_a_variant_is_shown_as_a_multiple_of_its_default():

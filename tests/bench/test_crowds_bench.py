@@ -12,8 +12,8 @@ from comparison import page, results
 from comparison.cases import CROWDS, Case, Scope
 from comparison.costs import series as costs
 from comparison.crowds import crowds, meeting, series
+from comparison.crowds.clusters import LONGEST_PASS
 from comparison.crowds.stage import PEAK
-from comparison.old_clusters.clusters import LONGEST_PASS
 from comparison.results import Header, Results, Sample
 
 NAME = "256-native-tls"
@@ -43,20 +43,13 @@ def test_publishing_replaces_only_the_table_and_shows_the_worst_crowd(tmp_path):
         after = page.publish(measured(rows), tmp_path).read_text()
     shown = [line for line in after.splitlines() if line.startswith(f"| {NAME}")]
     assert shown == [f"| {NAME}, 1 × | 100 | 9 | 5 |", f"| {NAME}, 10 × | 200 | 30 | 5 |"]
-    assert after.startswith(before.partition(page.BEGIN_CROWDS)[0])
-    assert after.endswith(before.partition(page.END_CROWDS)[2])
+    assert after.startswith(before.partition(page.BEGIN_SECTION.format(kind=CROWDS))[0])
+    assert after.endswith(before.partition(page.END_SECTION)[2])
 
 
 def test_a_run_of_some_crowds_is_not_published():
     with pytest.raises(ValueError, match="--crowd"):
         costs.merge(None, measured({}, only_crowds=("leaks",)))
-
-
-def test_the_table_in_the_manual_is_made_from_the_published_results():
-    found = page.published(compare.DOCS, CROWDS)
-    made = f"{page.page_of_kind(CROWDS, found)}\n" if found else ""
-    text = page.path_of_kind(CROWDS, compare.DOCS).read_text()
-    assert f"{page.BEGIN_CROWDS}{made}{page.END_CROWDS}" in text
 
 
 @pytest.mark.full

@@ -28,7 +28,6 @@ class Run:
     folder: pathlib.Path
     rounds: int
     is_quick: bool
-    chosen_megabytes: int = 0
     seconds: int = 0
     system: str = ""
     crowds: tuple[str, ...] = ()
@@ -36,10 +35,6 @@ class Run:
     def size(self, full: int) -> int:
         """Returns a count or a duration, which `--quick` reduces to a fiftieth."""
         return max(1, full // 50) if self.is_quick else full
-
-    def megabytes(self, full: int) -> int:
-        """Returns an amount of data, which `--megabytes` replaces."""
-        return self.chosen_megabytes or self.size(full)
 
     @contextlib.contextmanager
     def cluster(
@@ -82,7 +77,8 @@ def relative_to_default(table: Table) -> Table:
 class Section:
     """The cases of one `--kind`, by the names that `--load` takes."""
 
-    title: str
+    page: str
+    """The page of the manual that shows the results."""
     introduction: str
     cases: Mapping[str, CostCase]
     usual: tuple[str, ...] = ()

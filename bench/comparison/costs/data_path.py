@@ -6,7 +6,7 @@ import contextlib
 
 from comparison import load_programs
 from comparison.cases import LIBRDKAFKA, RECORD_BYTES
-from comparison.costs.case import CostCase, Rows, Run, Table, relative_to_default
+from comparison.costs.case import CostCase, Rows, Run, relative_to_default
 from comparison.topics import Topics
 from quorate_testkit.broker import processes, usage
 from quorate_testkit.broker.certificates import Authority
@@ -63,20 +63,11 @@ def measure(run: Run) -> Rows:
             yield label, figures
 
 
-def present(table: Table) -> Table:
-    """Omits the writes with TLS, which the case `tls-writes` shows beside Kafka's."""
-    return {
-        label: {name: value for name, value in row.items() if "TLS" not in label or "read" in name}
-        for label, row in relative_to_default(table).items()
-    }
-
-
 CASE = CostCase(
     "Native extension, direct I/O and TLS",
     f"""One librdkafka client writes {MEGABYTES} MB in records of 1 KiB to one broker, and then
     reads them. The size in each row is the batch size. Each figure is divided by that of a broker
-    with default settings, which uses the [native extension](data-path.md) and direct I/O.
-    [Writes with TLS](benchmarks-old-clusters.md#full-batches-with-tls) have their own table.""",
+    with default settings, which uses the [native extension](data-path.md) and direct I/O.""",
     measure,
-    present,
+    relative_to_default,
 )

@@ -13,40 +13,26 @@ import tempfile
 
 from comparison import results
 from comparison.cases import Case
-from comparison.costs import (
-    capacity,
-    data_path,
-    http_proxy,
-    operator,
-    recovery,
-    registry,
-    tiering,
-    validation,
-)
+from comparison.costs import capacity, data_path, http_proxy, operator, validation
 from comparison.costs.case import Run, Section, Table
 from comparison.results import Results, Sample
 
 FILE = "costs.json"
+PAGE = "benchmarks-costs.md"
 ROUNDS = 3
 CASES = {
     "data-path": data_path.CASE,
     "partitions": capacity.PARTITIONS,
     "threads": capacity.THREADS,
     "idle": capacity.IDLE,
-    "startup": recovery.STARTUP,
-    "empty-disk": recovery.EMPTY_DISK,
     "http-proxy": http_proxy.CASE,
-    "registry": registry.CASE,
     "validation": validation.CASE,
-    "tiered-writes": tiering.WRITES,
-    "tiered-reads": tiering.READS,
     "operator": operator.CASE,
 }
 INTRODUCTION = """`make bench ARGUMENTS="--kind costs"` measures Quorate alone, on one machine
-({machine}) that also runs the clients. Add `--load NAME` to run one case, and use `--publish FILE`
-to put its results on this page. The rounds are short, so compare only figures from the same table.
-The [results file]({folder}/costs.json) contains every measurement."""
-SECTION = Section("What features cost", INTRODUCTION, CASES)
+({machine}) that also runs the clients. The rounds are short, so compare only figures from the same
+table. The [results file]({folder}/costs.json) contains every measurement."""
+SECTION = Section(PAGE, INTRODUCTION, CASES)
 
 
 def measure_all(section: Section, found: Results, file: pathlib.Path) -> None:
@@ -57,7 +43,7 @@ def measure_all(section: Section, found: Results, file: pathlib.Path) -> None:
             continue
         rounds: collections.Counter[str] = collections.Counter()
         with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
-            choices = scope.old_megabytes, scope.old_seconds, scope.only_system, scope.only_crowds
+            choices = scope.crowd_seconds, scope.only_system, scope.only_crowds
             run = Run(pathlib.Path(folder), scope.rounds, scope.are_loads_tiny, *choices)
             for label, values in section.cases[name].measure(run):
                 rounds[label] += 1
@@ -73,10 +59,8 @@ def merge(published: Results | None, new: Results) -> Results:
     """Replaces the cases that were measured again. Results from another machine are dropped."""
     if new.header.scope.are_loads_tiny:
         raise ValueError("results of --quick cannot be published: measure again without it")
-    if new.header.scope.old_megabytes or new.header.scope.old_seconds:
-        raise ValueError(
-            "the page describes the full sizes: measure without --megabytes and --seconds"
-        )
+    if new.header.scope.crowd_seconds:
+        raise ValueError("the page describes the usual durations: measure without --seconds")
     if new.header.scope.only_system:
         raise ValueError("the page compares both systems: measure without --system")
     if new.header.scope.only_crowds:
@@ -88,6 +72,13 @@ def merge(published: Results | None, new: Results) -> Results:
     return Results(
         header, [one for one in published.samples if one.system not in again] + new.samples
     )
+
+
+def keep_cases(found: Results, section: Section) -> Results:
+    """Drops the results of cases that no longer exist."""
+    kept = {name: commit for name, commit in found.header.versions.items() if name in section.cases}
+    samples = [sample for sample in found.samples if sample.system in kept]
+    return Results(dataclasses.replace(found.header, versions=kept), samples)
 
 
 def table(found: Results, name: str) -> Table:

@@ -11,8 +11,8 @@ import itertools
 from comparison.costs import series as costs
 from comparison.costs.case import CostCase, Section, Table
 from comparison.crowds import meeting
+from comparison.crowds.clusters import LONGEST_PASS
 from comparison.crowds.stage import PEAK, Configuration
-from comparison.old_clusters.clusters import LONGEST_PASS
 from comparison.results import Results, Spread
 
 FILE = "crowds.json"
@@ -28,7 +28,7 @@ MATRIX = [
     Configuration(has_tls=False),
 ]
 SECTION = Section(
-    "Crowds",
+    PAGE,
     """Each row has the worst figures of all crowds, on a machine that the brokers share with the
     clients ({machine}). Kafka has a heap of 1 GiB. The [results file]({folder}/crowds.json) has
     each crowd, and how far it came.""",

@@ -18,10 +18,9 @@ from confluent_kafka.cimpl import NewTopic
 
 from comparison import systems
 from comparison.costs.case import Run
-from comparison.crowds import crowds
+from comparison.crowds import clusters, crowds
 from comparison.crowds.librdkafka import BACKLOG, BACKLOG_PARTITIONS, ORDERS, ORDERS_PARTITIONS
 from comparison.crowds.sockets import Client, Listener
-from comparison.old_clusters import clusters
 from comparison.topics import PATIENCE_S, Topics
 from quorate_broker.core.wire.messages import alter_client_quotas, describe_quorum, metadata
 from quorate_broker.features.registry.records import Key

@@ -1,7 +1,7 @@
 """Starts Quorate and Apache Kafka on the hosts of a `Network`. Broker n runs on host n.
 
-Clients always use a plaintext listener. TLS applies to what crosses the limited links: the
-connections between brokers, and those of a mirror.
+Clients always use a plaintext listener. TLS applies to the connections between brokers, which
+cross the limited links.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ import json
 import pathlib
 import subprocess
 import tempfile
-import threading
 from collections.abc import Callable, Mapping, Sequence
 from multiprocessing.pool import ThreadPool
 from typing import Any
@@ -25,14 +24,12 @@ from confluent_kafka.cimpl import NewTopic
 from comparison import systems
 from comparison.costs.case import Rows, Run
 from comparison.links.network import Network, address
-from comparison.old_clusters.clusters import ask, kafka_name
 from comparison.topics import Topics
-from quorate_broker.core.wire.messages import alter_partition_reassignments as moves
 from quorate_testkit.broker import certificates, processes
 from quorate_testkit.broker.kafka import apache_kafka, kafka_jars, kafka_tools
 from quorate_testkit.waiting import eventually
 
-PORT, TLS_PORT, PEER_PORT, ADMIN_PORT = 9092, 9093, 33145, 9644
+PORT, TLS_PORT, PEER_PORT = 9092, 9093, 33145
 PATIENCE_S = 300
 RACKS = 3
 WIDE_JVM = ("-Xmx256m", *kafka_tools.QUICK)
@@ -43,8 +40,6 @@ WIDE_SETTINGS = {
     "controller.quorum.request.timeout.ms": 10_000,
 }
 """They keep Kafka's controller in office while all JVMs start on the same cores."""
-_STARTING = threading.Lock()
-"""Clusters start one at a time, because elections fail on a machine that is too busy."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -54,11 +49,11 @@ class Variant:
 
     @property
     def name(self) -> str:
-        return (kafka_name() if self.is_kafka else "Quorate") + " with TLS" * self.has_tls
+        system = f"Kafka {kafka_jars.version()}" if self.is_kafka else "Quorate"
+        return f"{system} with TLS" if self.has_tls else system
 
 
-QUORATE = (Variant(False, False), Variant(False, True))
-VARIANTS = (*QUORATE, Variant(True, False), Variant(True, True))
+VARIANTS = (Variant(False, False), Variant(False, True), Variant(True, False), Variant(True, True))
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -70,8 +65,6 @@ class Site:
     folder: pathlib.Path
     authority: pathlib.Path
     identity: certificates.Identity
-    wait_for_others: Callable[[], object]
-    """Waits until the sites that run at the same time are prepared, too."""
 
 
 def on_each_site(
@@ -79,13 +72,9 @@ def on_each_site(
     hosts: int,
     measure: Callable[[Site], Rows],
     variants: Sequence[Variant] = VARIANTS,
-    *,
-    at_once: bool = False,
 ) -> Rows:
-    """Measures each variant on a network of its own. Cases that mostly wait can run `at_once`."""
+    """Measures each variant on a network of its own."""
     chosen = [one for one in variants if run.system in ("", ("quorate", "kafka")[one.is_kafka])]
-    threads = max(1, len(chosen) * at_once)
-    prepared = threading.Barrier(threads)
 
     def visit(variant: Variant) -> list[tuple[str, Mapping[str, float]]]:
         with contextlib.ExitStack() as stack:
@@ -94,15 +83,13 @@ def on_each_site(
             names = tuple(f"IP:{address(host)}" for host in range(1, hosts + 1))
             files = authority.certificate, authority.issue("broker", hosts=names)
             network = Network(folder, hosts, stack)
-            running.callback(network.kill_all)  # if another site fails, or the run is interrupted
-            return list(measure(Site(variant, network, folder, *files, prepared.wait)))
+            running.callback(network.kill_all)  # if the run is interrupted
+            return list(measure(Site(variant, network, folder, *files)))
 
-    with contextlib.ExitStack() as running, ThreadPool(threads) as pool:
-        for _ in range(run.rounds):
-            found = dict(
-                pool.imap_unordered(lambda variant: (variant, visit(variant)), chosen),
-            )
-            yield from (row for variant in chosen for row in found[variant])
+    # A network moves its thread to another namespace, so the main thread must not create one.
+    with contextlib.ExitStack() as running, ThreadPool(1) as pool:
+        for rows in pool.imap(visit, chosen * run.rounds):
+            yield from rows
 
 
 class Cluster:
@@ -115,9 +102,8 @@ class Cluster:
         settings = {"bootstrap.servers": self.bootstrap, "reconnect.backoff.max.ms": "300"}
         self._admin = AdminClient({**settings, "log_level": 0})
         self.topics = Topics(self.bootstrap, len(node_ids))
-        with _STARTING:
-            self._processes = {one: site.network.start(one, command(one)) for one in node_ids}
-            _wait(self._has_all_brokers, f"all brokers of {site.variant.name}")
+        self._processes = {one: site.network.start(one, command(one)) for one in node_ids}
+        _wait(self._has_all_brokers, f"all brokers of {site.variant.name}")
 
     def _command(self, node_id: int) -> list[str]:
         site, here = self._site, address(node_id)
@@ -177,17 +163,6 @@ class Cluster:
 
     def _partitions(self, topic: str) -> list[Any]:
         return list(self._admin.list_topics(topic, 30).topics[topic].partitions.values())
-
-    def reassign(self, topic: str, replicas: Sequence[Sequence[int]]) -> None:
-        partitions = [
-            moves.ReassignablePartition(partition_index=index, replicas=list(one))
-            for index, one in enumerate(replicas)
-        ]
-        topics = [moves.ReassignableTopic(name=topic, partitions=partitions)]
-        with self._site.network.on(self.node_ids[0]):
-            response = ask(PORT, moves.AlterPartitionReassignmentsRequest(topics=topics), 0)
-        if response.error_code or any(one.error_code for one in response.responses[0].partitions):
-            raise OSError(f"{self._site.variant.name} has refused the reassignment: {response}")
 
 
 class _KafkaSetup:

@@ -1,4 +1,4 @@
-"""Measures writes whose replication crosses a long, a full or a briefly narrow link.
+"""Measures writes whose replication crosses a long or a full link.
 
 Broker 1 leads every partition, so its link carries each record twice.
 """
@@ -14,7 +14,6 @@ from collections.abc import Iterator
 from comparison.costs.case import CostCase, Rows, Run
 from comparison.links import clusters, network, writer
 from comparison.links.clusters import Cluster, Site
-from comparison.links.copies import CARRIED, GRACE_S, PATIENCE
 from comparison.links.writer import LARGE_BYTES, Load, Writer
 from quorate_testkit.broker import usage
 
@@ -29,10 +28,12 @@ that it needs for their records. The delay never rises during a connection: TCP'
 window by the shortest round trip of the last ten seconds, and would leave the link half empty."""
 SETTLING_S = 2
 """TCP still has the rate of the previous link, so a short burst precedes the measured one."""
-OVERLOADED_MB_PER_S, OVERLOAD_ROUND_TRIP_MS, OVERLOAD_PARTS, PART_S = (40, 4), 20, 4, 20
 PRODUCERS = 4
-WIDE_MB_PER_S, NARROW_MB_PER_S, LOAD_SHARE, NARROW_S, RECOVERY_LIMIT_S = 10, 1, 0.6, 5, 40
+PATIENCE = 2
+"""A load is given up after this multiple of the time that its link needs, and `GRACE_S`."""
+GRACE_S = 10
 STEP_S = 0.1
+CARRIED = "bytes carried per byte"
 GROWTH = "growth of the leader, MB"
 
 
@@ -83,10 +84,6 @@ class _Link:
             self._most_resident = max(self._most_resident, usage.tree_resident_bytes(self._pid))
             yield
 
-    def watch(self, seconds: float) -> None:
-        for _ in self.steps(seconds):
-            pass
-
     def last_second_mb(self) -> float:
         earlier_s, earlier = self._carried[max(0, len(self._carried) - 1 - round(1 / STEP_S))]
         latest_s, latest = self._carried[-1]
@@ -103,15 +100,10 @@ class _Link:
         carried = self._carried[-1][1] - self._carried[0][1]
         return carried / FOLLOWERS / max(LARGE_BYTES, written_bytes)
 
-    def take_growth_mb(self) -> float:
-        """Returns the highest growth of the leader's memory since the last call."""
-        most, self._most_resident = self._most_resident, self._first_resident
-        return (most - self._first_resident) / 1e6
-
     def figures(self, written_bytes: int) -> dict[str, float]:
         figures = {CARRIED: self.carried_per_byte(written_bytes)}
         if not self._site.variant.is_kafka:  # a JVM grows until it has touched its whole heap
-            figures[GROWTH] = self.take_growth_mb()
+            figures[GROWTH] = (self._most_resident - self._first_resident) / 1e6
         return figures
 
 
@@ -156,59 +148,6 @@ def _fill_link(site: Site, cluster: Cluster, rate: int, seconds: int) -> dict[st
     return {"use of the link, %": use, **latencies, **link.figures(written)}
 
 
-def measure_overload(run: Run) -> Rows:
-    for rate in OVERLOADED_MB_PER_S:
-        overload = functools.partial(_overload, run, rate)
-        yield from clusters.on_each_site(run, 3, overload, clusters.QUORATE, at_once=rate < 10)
-
-
-def _overload(run: Run, rate: int, site: Site) -> Rows:
-    site.network.delay(OVERLOAD_ROUND_TRIP_MS)
-    site.network.limit(1, rate * 1e6)
-    cluster = Cluster(site, BROKERS)
-    cluster.create(BUSY, [BROKERS] * PARTITIONS)
-    link, part_s, figures = _Link(site, cluster), run.size(PART_S), {}
-    with contextlib.ExitStack() as stack:
-        for number in range(PRODUCERS):
-            load = Load(BUSY, PARTITIONS, waits_for_followers=bool(number % 2))
-            stack.enter_context(Writer(cluster.bootstrap, load))
-        for part in range(OVERLOAD_PARTS):
-            link.watch(part_s)
-            figures[f"{part * part_s} to {(part + 1) * part_s} s, MB"] = link.take_growth_mb()
-        figures["carried, MB"] = site.network.carried(network.OUTBOUND) / 1e6
-    yield f"{rate} MB/s: {site.variant.name}", figures
-
-
-def measure_narrowing(run: Run) -> Rows:
-    return clusters.on_each_site(run, 3, functools.partial(_narrow, run), at_once=True)
-
-
-def _narrow(run: Run, site: Site) -> Rows:
-    cluster = _start(run, site)
-    site.wait_for_others()
-    site.network.delay(2)
-    site.network.limit(1, WIDE_MB_PER_S * 1e6)
-    per_s = LOAD_SHARE * WIDE_MB_PER_S * 1e6 / FOLLOWERS / LARGE_BYTES
-    with Writer(cluster.bootstrap, Load(BUSY, PARTITIONS, per_s=per_s)) as steady:
-        steady.wait_for(run.size(3) * per_s)
-        link, before = _Link(site, cluster), steady.acknowledged
-        site.network.limit(1, NARROW_MB_PER_S * 1e6)
-        link.watch(run.size(NARROW_S))
-        site.network.limit(1, WIDE_MB_PER_S * 1e6)
-        widened_s = time.perf_counter()
-        link.watch(1)
-        for _ in link.steps(RECOVERY_LIMIT_S - 1):
-            has_room = link.last_second_mb() < WIDE_MB_PER_S * (1 + LOAD_SHARE) / 2
-            is_copied = link.carried_per_byte((steady.acknowledged - before) * LARGE_BYTES) > 0.98
-            if has_room and is_copied and steady.lag_s < 0.5:
-                break
-        figures = {"recovery, s": time.perf_counter() - widened_s}
-        figures["slowest commit, s"] = steady.latency_ms(link.began_s, 1) / 1000
-        figures |= link.figures((steady.acknowledged - before) * LARGE_BYTES)
-    yield site.variant.name, figures
-
-
-_BACKLOG_MB = NARROW_S * (LOAD_SHARE * WIDE_MB_PER_S - NARROW_MB_PER_S)
 DELAYS = CostCase(
     "Commits and delay",
     f"""A producer writes {QUIET.per_s:.0f} small records per second. The table shows the median
@@ -222,21 +161,4 @@ FULL_LINK = CostCase(
     records to both followers. Meanwhile, another producer measures the commits of a *quiet* topic
     with the same leader. The growth is that of Quorate's resident memory, at its peak.""",
     measure_full_links,
-)
-OVERLOAD = CostCase(
-    "A lasting overload",
-    f"""{PRODUCERS} producers write as fast as they can for {OVERLOAD_PARTS * PART_S} s. Half of
-    them use acks=1, so only the leader can slow them down. The round trip takes
-    {OVERLOAD_ROUND_TRIP_MS} ms. The table shows the peak of the leader's resident memory in each
-    period, above that of the idle broker, and the bytes that its link has carried.""",
-    measure_overload,
-)
-NARROWING = CostCase(
-    "A link that is briefly narrow",
-    f"""A steady load uses {LOAD_SHARE:.0%} of a leader's link of {WIDE_MB_PER_S} MB/s. For
-    {NARROW_S} s, the link carries only {NARROW_MB_PER_S} MB/s. The cluster has recovered when the
-    link has carried the backlog, has room again, and the producer is less than 0.5 s behind. The
-    link needs {_BACKLOG_MB / WIDE_MB_PER_S / (1 - LOAD_SHARE):.1f} s for the backlog, and the
-    measurement ends after {RECOVERY_LIMIT_S} s. The clusters run at the same time.""",
-    measure_narrowing,
 )

@@ -28,7 +28,6 @@ class Load:
     record_bytes: int = LARGE_BYTES
     records: float = math.inf
     per_s: float = math.inf
-    waits_for_followers: bool = True
 
 
 class Writer:
@@ -36,8 +35,7 @@ class Writer:
 
     def __init__(self, bootstrap: str, load: Load) -> None:
         self._load = load
-        settings = {"bootstrap.servers": bootstrap, "log_level": 0}
-        settings |= {"enable.idempotence": True} if load.waits_for_followers else {"acks": 1}
+        settings = {"bootstrap.servers": bootstrap, "log_level": 0, "enable.idempotence": True}
         linger_ms = 5 if load.record_bytes >= LARGE_BYTES else 0
         self._producer = confluent_kafka.Producer({**settings, "linger.ms": linger_ms})
         self._producer.list_topics(load.topic, 60)
@@ -81,12 +79,6 @@ class Writer:
     @property
     def is_done(self) -> bool:
         return self.acknowledged >= self._load.records
-
-    @property
-    def lag_s(self) -> float:
-        """How far the acknowledgements are behind a load with a rate. This includes the records
-        for which the producer's queue has no room yet."""
-        return time.perf_counter() - self._began_s - self.acknowledged / self._load.per_s
 
     def wait_for(self, records: float) -> None:
         eventually(lambda: self.acknowledged >= records, f"writes to {self._load.topic}", 300)

@@ -12,6 +12,7 @@ from comparison.restarts import events, timeline
 from comparison.results import Results
 
 FILE = "restarts.json"
+PAGE = "benchmarks-restarts.md"
 SYSTEMS = ("quorate", "previous", "kafka")
 FIGURES = {
     "longest_s": ("Longest time from due to read", "s"),
