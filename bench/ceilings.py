@@ -5,7 +5,8 @@
     ceilings.py --publish FILE
                     puts these results in the table of docs/reference/sizing.md
 
-All loads together take about two minutes. `exactly_once.py` measures transactions.
+All loads together take about two minutes. `--publish` also takes the results of
+`exactly_once.py loops`, which measures transactions.
 """
 
 from __future__ import annotations

@@ -227,6 +227,8 @@ def measure(chosen: argparse.Namespace) -> Results:
     if found.samples:
         print(f"continues {len(found.samples)} measurements; to start anew, remove their file")
     print(f"results: {file}", flush=True)
+    if any(version.endswith("+") for version in header.versions.values()):
+        print("the working tree has uncommitted changes, so these results cannot be published")
     if cases.JAVA in header.scope.clients or KAFKA in header.versions:
         debian.install(debian.JAVA)
     debian.install(debian.C_COMPILER)

@@ -6,7 +6,7 @@ import pathlib
 import textwrap
 from collections.abc import Mapping, Sequence
 
-from comparison import charts, results, summary, svg
+from comparison import charts, provenance, results, summary, svg
 from comparison.cases import (
     COSTS,
     CROWDS,
@@ -25,13 +25,12 @@ from comparison.everyday import loads
 from comparison.links import series as links
 from comparison.restarts import report
 from comparison.results import Results, Spread
-from quorate_testkit.broker import repository
 
 PAGE = "benchmarks.md"
 FOLDER = "benchmarks"
 """The folder next to the page that holds the plots and all results."""
 INTRODUCTION = (
-    "`make bench{arguments}` compares Quorate with Apache Kafka{version}. Both systems run on the"
+    "`make bench{arguments}` compares {systems}. Both systems run on the"
     " same machine ({machine}) and share its cores with the clients. **The machine is virtual, and"
     " its speed varies up to threefold over time.** The systems therefore take turns, and their"
     " ratios mean more than the absolute figures. The table counts the cases in which each system"
@@ -111,13 +110,13 @@ END_SECTION = "<!-- to here. -->"
 def page(found: Results) -> str:
     """Returns the main page as Markdown."""
     header = found.header
-    kafka = header.versions.get("kafka")
+    names = provenance.name_systems(found)
     clients = header.scope.clients
     everyday = _everyday_loads(found)
     facts = {
         "arguments": f' ARGUMENTS="--client {clients[0]}"' if len(clients) == 1 else "",
         "clients": " ".join(CLIENTS[client] for client in clients),
-        "version": f" {kafka}" if kafka else "",
+        "systems": " with ".join(names.values()),
         "machine": header.machine,
         "rounds": header.scope.rounds,
         "single": PARTITIONS[1],
@@ -137,7 +136,7 @@ def page(found: Results) -> str:
         if note := NOTES.get(chart.name):
             parts += [_fill(note), ""]
         parts += [f"![{chart.title}]({FOLDER}/{chart.name}.svg)", ""]
-        parts += [table(chart, chart.columns or tuple(header.versions)), ""]
+        parts += [table(chart, chart.columns or tuple(header.versions), names), ""]
     return "\n".join(parts)
 
 
@@ -145,31 +144,15 @@ def _fill(paragraph: str) -> str:
     return textwrap.fill(" ".join(paragraph.split()), WIDTH, break_on_hyphens=False)
 
 
-def _describe_systems(found: Results) -> str:
-    """Returns sentences that explain the columns. Each page names the versions of its own run."""
-    versions = found.header.versions
-    kafka = f" `kafka` is Apache Kafka {versions['kafka']}." if "kafka" in versions else ""
-    if "previous" not in versions:
-        return kafka
-    return f" `previous` is {_name_version(versions['previous'])}.{kafka}"
-
-
-def _name_version(commit: str) -> str:
-    for release in repository.RELEASES.values():
-        if commit.startswith(release.commit):
-            return f"Quorate {release.version}"
-    return "an earlier version of Quorate"
-
-
 def _restarts(found: Results) -> list[str]:
+    names = provenance.name_systems(found)
     parts = ["# Benchmarks: restarts", ""]
     for paragraph in report.INTRODUCTION:
         filled = paragraph.format(machine=found.header.machine, folder=FOLDER)
-        filled += _describe_systems(found) if paragraph is report.INTRODUCTION[0] else ""
         parts += [_fill(filled), ""]
     parts += [*(f"- {sentence}" for sentence in report.caveats(found)), ""]
     for chart in report.charts(found):
-        parts += [f"## {chart.title}", "", table(chart, tuple(found.header.versions)), ""]
+        parts += [f"## {chart.title}", "", table(chart, tuple(names), names), ""]
     return parts
 
 
@@ -177,13 +160,15 @@ def costs_section(found: Results) -> str:
     section = SECTIONS[found.header.scope.kinds[0]]
     introduction = section.introduction.format(machine=found.header.machine, folder=FOLDER)
     if section is crowds.SECTION:
-        worst = _case_table("cluster and size", crowds.condense(found))
+        versions = provenance.name_commits(found.header.versions.values())
+        worst = _case_table(f"cluster and size, {versions}", crowds.condense(found))
         return f"{_fill(introduction)}\n\n{worst}\n"
     parts = [_fill(introduction), ""]
     for name, case in section.cases.items():
         if rows := case.present(costs.table(found, name)):
             parts += [f"### {case.title}", "", _fill(case.description), ""]
-            parts += [_case_table(f"`--load {name}`", rows), ""]
+            version = provenance.name_commit(found.header.versions[name])
+            parts += [_case_table(f"`--load {name}`, {version}", rows), ""]
     return "\n".join(parts)
 
 
@@ -217,7 +202,7 @@ def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
         merged = costs.keep_cases(costs.merge(published(folder, kind), new), SECTIONS[kind])
     else:
         merged = report.merge(published(folder, kind), new)
-    results.save(folder / FOLDER / FILES[kind], merged)
+    provenance.save_published(folder / FOLDER / FILES[kind], merged)
     file = path_of_kind(kind, folder)
     if kind in SECTIONS:
         return _write_section(file, kind, page_of_kind(kind, merged))
@@ -249,12 +234,19 @@ def _describe_loads(found: Results) -> list[str]:
     return ["| load | description |", "| --- | --- |", *rows]
 
 
-def table(chart: Chart, systems: Sequence[str], *, has_ratio: bool = True) -> str:
+def table(
+    chart: Chart,
+    systems: Sequence[str],
+    names: Mapping[str, str] | None = None,
+    *,
+    has_ratio: bool = True,
+) -> str:
     """Returns a Markdown table. With two systems, the last column has the ratio of their
-    medians."""
+    medians. `names` has the headings of the systems' columns."""
     pair = systems if has_ratio and len(systems) == 2 else ()
     ratio = [f"{pair[0]} / {pair[1]}"] if pair else []
-    head = [chart.unit, *systems, *ratio]
+    headings = [(names or {}).get(system, system) for system in systems]
+    head = [chart.unit, *headings, *ratio]
     lines = [head, ["---"] * len(head)]
     for label, row in chart.rows:
         cells = [text(row[system]) if system in row else "" for system in systems]
@@ -278,13 +270,12 @@ def compare(row: Mapping[str, Spread], one: str, other: str) -> str:
 def write(found: Results, folder: pathlib.Path) -> pathlib.Path:
     """Writes the page, its plots and the results below `folder`. Returns the path of the page."""
     beside = folder / FOLDER
-    beside.mkdir(parents=True, exist_ok=True)
+    provenance.save_published(beside / "results.json", found)
     for old in beside.glob("*.svg"):
         old.unlink()
     for chart in charts.charts(found):
         columns = chart.columns or tuple(found.header.versions)
         (beside / f"{chart.name}.svg").write_text(svg.draw(chart, columns))
-    results.save(beside / "results.json", found)
     return _write_text(folder / PAGE, page(found))
 
 

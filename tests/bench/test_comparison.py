@@ -13,9 +13,10 @@ import pytest
 from comparison import cases, charts, disk_probe, page, results, runs, svg
 from comparison.cases import Case
 from comparison.results import Header, Results, Sample, Spread
+from quorate_testkit.broker import repository
 
 SCOPE = dataclasses.replace(cases.FULL, rounds=3)
-HEADER = Header({"quorate": "1", "kafka": "2"}, SCOPE, "2 cores")
+HEADER = Header({"quorate": repository.RELEASES["0.6.0"].commit, "kafka": "2"}, SCOPE, "2 cores")
 WRITE = Case(cases.PRODUCE, 1, cases.JAVA, 16)
 START = Case(cases.START, 1)
 
@@ -121,7 +122,7 @@ def test_writes_are_compared_at_equal_durability_and_with_the_disk(tmp_path: pat
     text = page.write(Results(HEADER, samples), tmp_path).read_text()
     *_, synced, limit, cached = text.split("\n## ")
     assert "| 90 | 30 | 3.00 × |" in synced
-    assert "| quorate | disk | quorate / disk |" in limit
+    assert "| Quorate 0.6.0 | disk | quorate / disk |" in limit
     assert "| 90 | 100 | 0.90 × |" in limit
     assert "| 150 | 200 | 0.75 × |" in cached
     assert ">disk<" in (tmp_path / "benchmarks" / "write-limit.svg").read_text()

@@ -15,12 +15,15 @@ from comparison.crowds import crowds, meeting, series
 from comparison.crowds.clusters import LONGEST_PASS
 from comparison.crowds.stage import PEAK
 from comparison.results import Header, Results, Sample
+from quorate_testkit.broker import repository
 
 NAME = "256-native-tls"
 
 
 def measured(rows, **scope):
-    header = Header({NAME: "a"}, Scope(kinds=(CROWDS,), **scope), "a machine")
+    header = Header(
+        {NAME: repository.PREVIOUS_RELEASE.commit}, Scope(kinds=(CROWDS,), **scope), "a machine"
+    )
     samples = [Sample(1, NAME, Case(CROWDS, 0, load=row), values) for row, values in rows.items()]
     return Results(header, samples)
 

@@ -13,6 +13,7 @@ from comparison import cases, page, results
 from comparison.restarts import report
 from comparison.restarts.timeline import Progress, Timeline
 from comparison.results import Header, Results, Sample
+from quorate_testkit.broker import repository
 
 
 def follow(delays_s: list[float], ended_s: int, in_sync_s: int) -> Timeline:
@@ -53,16 +54,18 @@ def test_restarts_are_published_piece_by_piece(tmp_path: pathlib.Path) -> None:
         new = Results(Header({system: version}, cases.FULL, "2 cores"), [sample])
         return page.publish(new, tmp_path).read_text()
 
+    older = repository.RELEASES["0.5.0"].commit
+    newer = repository.RELEASES["0.6.0"].commit
     publish("kafka", "4", "sigterm", 4)
-    publish("quorate", "1", "kill-all", 0.7)
-    publish("quorate", "1", "sigterm", 0.9)
-    text = publish("quorate", "1", "sigterm", 0.2)
+    publish("quorate", older, "kill-all", 0.7)
+    publish("quorate", older, "sigterm", 0.9)
+    text = publish("quorate", older, "sigterm", 0.2)
     assert "had 0 failed sends, and 0.5 % of its records were read" in text
     assert "every record was read" not in text
     assert "| 1,000 partitions, SIGTERM to one | 0.2 | 4 |" in text
     assert "| 1,000 partitions, kill -9 of all | 0.7 |" in text
     assert "`kafka` (1,000 partitions, SIGTERM to one) had not recovered after 20 s" in text
-    assert "kill -9 of all" not in publish("quorate", "2", "sigterm", 0.1)
+    assert "kill -9 of all" not in publish("quorate", newer, "sigterm", 0.1)
 
 
 @pytest.mark.process

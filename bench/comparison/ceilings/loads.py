@@ -11,13 +11,17 @@ from quorate_broker.core.quotas.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Load:
+class Row:
     traffic: str
     """The value of the metrics' label `traffic`."""
     unit: str
     """What the measured costs are for."""
     rate: str
     """The unit of the highest rate."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Load(Row):
     run: Callable[[Rigs], Coroutine[None, None, Figures]]
 
     def measure(self, rigs: Rigs) -> Figures:

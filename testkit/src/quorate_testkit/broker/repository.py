@@ -55,10 +55,12 @@ _HERE = pathlib.Path(__file__).parent
 
 
 def commit() -> str:
-    """The current commit, with a `+` when the broker or the test kit has uncommitted changes."""
+    """The current commit, with a `+` when code that is run or measured has uncommitted changes."""
     try:
         head = _git("rev-parse", "--short", "HEAD").decode()
-        changes = _git("status", "--porcelain", ":/broker/src", ":/native", ":/testkit/src")
+        changes = _git(
+            "status", "--porcelain", ":/broker/src", ":/native", ":/testkit/src", ":/bench"
+        )
     except (OSError, subprocess.CalledProcessError):
         return "no-commit+"
     return head.strip() + "+" * bool(changes)
@@ -68,6 +70,15 @@ def has(revision: str) -> bool:
     """Whether that commit is available; a shallow clone lacks it."""
     try:
         _git("cat-file", "-e", f"{revision}^{{commit}}")
+    except (OSError, subprocess.CalledProcessError):
+        return False
+    return True
+
+
+def is_in_history(revision: str, tip: str) -> bool:
+    """Whether that commit is `tip` or one of its ancestors."""
+    try:
+        _git("merge-base", "--is-ancestor", revision, tip)
     except (OSError, subprocess.CalledProcessError):
         return False
     return True
