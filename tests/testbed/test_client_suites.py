@@ -80,6 +80,16 @@ def test_tests_of_a_class_share_a_row_if_they_have_the_same_reason_and_results()
     ]
 
 
+def test_tests_with_the_same_results_and_cause_share_a_row() -> None:
+    failed = dict.fromkeys("abc", "failed")
+    results = {("go", "kafka"): failed, ("go", "quorate"): failed}
+    reasons = {"go": {"a": "one cause", "b": "another cause", "c": "one cause"}}
+    assert suite_results.page([Suite("go", "1")], results, reasons, "4").splitlines()[-2:] == [
+        "| go | `a`, `c` | failed | failed | one cause |",
+        "| go | `b` | failed | failed | another cause |",
+    ]
+
+
 def test_a_suite_that_was_not_run_keeps_its_lines() -> None:
     suites = [Suite("client", "1.2"), Suite("other", "7")]
     of_both = {

@@ -37,12 +37,10 @@ class Run:
         return max(1, full // 50) if self.is_quick else full
 
     @contextlib.contextmanager
-    def cluster(
-        self, brokers: int, *settings: str, flanking: int = 0
-    ) -> Iterator[processes.Cluster]:
+    def cluster(self, brokers: int, *settings: str) -> Iterator[processes.Cluster]:
         with (
             tempfile.TemporaryDirectory(dir=self.folder) as folder,
-            processes.cluster(pathlib.Path(folder), brokers, flanking, settings) as cluster,
+            processes.cluster(pathlib.Path(folder), brokers, settings=settings) as cluster,
         ):
             yield cluster
             for node_id in cluster.running:

@@ -13,7 +13,7 @@ import tempfile
 
 from comparison import results
 from comparison.cases import Case
-from comparison.costs import capacity, data_path, http_proxy, operator, validation
+from comparison.costs import capacity, data_path, operator, validation
 from comparison.costs.case import Run, Section, Table
 from comparison.results import Results, Sample
 
@@ -25,7 +25,6 @@ CASES = {
     "partitions": capacity.PARTITIONS,
     "threads": capacity.THREADS,
     "idle": capacity.IDLE,
-    "http-proxy": http_proxy.CASE,
     "validation": validation.CASE,
     "operator": operator.CASE,
 }

@@ -109,6 +109,8 @@ def describe(load: Load) -> str:
     """Describes the load in one sentence for the report."""
     if load.pattern or load.topic_settings:
         return f"As `plain`, but {_difference(load)}."
+    if load != SERVICES and _without_conditions(load) == SERVICES:
+        return f"As `services`, with {' and '.join(_conditions(load))}."
     topics = "1 topic" if load.topics == 1 else f"{load.topics} topics"
     groups = "1 group" if load.topics == 1 else f"{load.topics} groups"
     consumers = "1 consumer" if load.members == 1 else f"{load.members} consumers"
@@ -119,13 +121,22 @@ def describe(load: Load) -> str:
         f"{load.records_per_s:,} records/s of {load.record_bytes:,} bytes"
         f" {'with' if load.has_keys else 'without'} keys",
     ]
+    return f"{', '.join([*parts, *_conditions(load)])}."
+
+
+def _without_conditions(load: Load) -> Load:
+    return dataclasses.replace(load, is_secured=False, has_cloud_disk=False, fault="")
+
+
+def _conditions(load: Load) -> list[str]:
+    parts = []
     if load.is_secured:
         parts.append("TLS and SCRAM-SHA-512")
     if load.has_cloud_disk:
         parts.append("disks that take 1 ms per sync and allow 3,000 syncs per second")
     if load.fault:
         parts.append("one dead broker" if load.fault == DEAD_BROKER else "one hung disk")
-    return f"{', '.join(parts)}."
+    return parts
 
 
 def _difference(load: Load) -> str:

@@ -19,9 +19,8 @@ from quorate_testbed.generators import tables
 from quorate_testkit.broker.kafka import kafka_apis
 
 SETTINGS = """
-This page lists the settings of brokers and of flanking nodes, which are stateless nodes that serve
-the [HTTP Proxy](http-proxy.md). A *node* is either of the two. `quorate-broker config` prints the
-same list. The settings of individual topics are in [Topic settings](topic-settings.md).
+This page lists the settings of *nodes*, which are brokers and [flanking nodes](glossary.md).
+`quorate-broker config` prints the same list. Topics have [their own settings](topic-settings.md).
 
 ## Set a value
 A node reads its settings from three sources, and a later source overrides an earlier one:
@@ -47,9 +46,7 @@ are stored in the cluster's metadata, and the file provides only their initial v
 cluster is formed. To change such a value later, use a Kafka admin client, `rpk cluster config` or
 [`spec.config`](../guides/roll-and-upgrade.md#change-broker-settings).
 
-Some descriptions mention the [native data path](data-path.md), which is the part of the broker that
-is written in Rust, or the [feature level](feature-levels.md), which is the version of the cluster's
-metadata.
+The [glossary](glossary.md) explains terms such as *native data path* and *feature level*.
 """
 SCOPES = {
     Scope.NODE: "## Node settings",
@@ -100,13 +97,20 @@ You can set these settings only for individual topics. Kafka does not have `writ
 `flush.bytes`, which control [write caching](durability.md) and have the same names as in Redpanda.
 Nor does it have the settings of [schema checks](../guides/schema-validation.md).
 """
+OTHER_VENDORS = ("confluent.", "redpanda.")
+FOREIGN_CHECKS = (
+    "Topics also take Confluent's and Redpanda's names for schema checks: {}. A validation that is"
+    " `true` makes the check at least `id`. A strategy may have the prefix"
+    " `io.confluent.kafka.serializers.subject.`, and applies while Quorate's own setting has its"
+    " default."
+)
 TOPICS_ACCEPTED = """
 ## Settings without effect
 Brokers store and report these settings, so that tools can copy a topic's configuration from Kafka.
 The settings do not change the behaviour of the topic.
 """
 KAFKA_APIS = """
-This table compares the API versions that brokers serve with those of Apache Kafka 4.4. Clients
+Brokers serve each of these APIs in all the versions that Apache Kafka 4.4 serves. Clients
 detect the broker version from these versions and from the
 [Kafka features](feature-levels.md#kafka-features), so they treat a cluster as Kafka 4.4.
 [Differences from Apache Kafka](differences-from-kafka.md) describes where the behaviour differs.
@@ -232,7 +236,12 @@ def topic_settings() -> str:
         (tables.code(name), tables.code(row.name), *document.cells(row))
         for name, row in sorted(TOPIC_SETTINGS.items())
     )
-    added = ((tables.code(name), *document.cells(row)) for name, row in sorted(TOPIC_ONLY.items()))
+    foreign = sorted(name for name in TOPIC_ONLY if name.startswith(OTHER_VENDORS))
+    added = (
+        (tables.code(name), *document.cells(row))
+        for name, row in sorted(TOPIC_ONLY.items())
+        if name not in foreign
+    )
     ignored = (_ignored(name, one.row) for name, one in sorted(accepted.BY_TOPICS.items()))
     return tables.page(
         tables.title("Topic settings", "quorate_broker.shared.config"),
@@ -240,6 +249,7 @@ def topic_settings() -> str:
         tables.table(("setting", "broker setting", *head), supported),
         TOPICS_ADDED,
         tables.table(("setting", *head), added),
+        tables.paragraph(FOREIGN_CHECKS.format(", ".join(map(tables.code, foreign)))),
         TOPICS_ACCEPTED,
         tables.table(("setting", "default", "description"), ignored),
     )
@@ -250,21 +260,29 @@ def _ignored(name: str, row: Setting) -> tuple[str, ...]:
 
 
 def apis() -> str:
-    head = ("API key", "API", "versions in Quorate", "versions in Kafka 4.4", "notes")
+    missing: dict[str, list[str]] = {}
+    for key, api in sorted(kafka_apis.KAFKA_4_4.items()):
+        if key not in APIS:
+            missing.setdefault(kafka_apis.REMARKS[key], []).append(f"{api.name} ({key})")
     return tables.page(
         tables.title("Kafka API", "quorate_broker.core.wire.apis"),
         KAFKA_APIS,
-        tables.table(head, map(_api, sorted(kafka_apis.KAFKA_4_4))),
+        tables.table(("API key", "API", "versions", "notes"), map(_api, sorted(APIS))),
+        "## APIs that brokers do not serve",
+        tables.table(
+            ("APIs and their keys", "reason"),
+            ((", ".join(names), reason) for reason, names in missing.items()),
+        ),
     )
 
 
 def _api(key: int) -> tuple[str, ...]:
-    theirs, ours = kafka_apis.KAFKA_4_4[key], APIS.get(key)
-    served = "none" if ours is None else _versions(ours.first_read, ours.max_version)
+    api = APIS[key]
     remark = kafka_apis.REMARKS.get(key, "")
-    if ours is not None and (level := dispatch.ROUTES[ours.key].needs.level):
+    if level := dispatch.ROUTES[api.key].needs.level:
         remark = remark or f"Requires [feature level](feature-levels.md) {level}."
-    return str(key), theirs.name, served, _versions(theirs.first, theirs.last), remark
+    versions = _versions(api.first_read, api.max_version)
+    return str(int(key)), kafka_apis.KAFKA_4_4[key].name, versions, remark
 
 
 def _versions(first: int, last: int) -> str:

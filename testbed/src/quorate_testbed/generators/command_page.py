@@ -30,6 +30,9 @@ Results go to standard output. Progress, questions and errors go to standard err
 A `POSITION` is {table.POSITIONS}.
 
 ## Options of all commands"""
+ALIASES = (
+    "Most subjects can be singular or plural, such as `topic` and `topics`. You can also write {}."
+)
 COMMON = (table.YES, table.NO_WAIT)
 """Options of many unrelated commands, which the top of the page describes."""
 
@@ -38,15 +41,21 @@ def page() -> str:
     lines = [HEAD, *_table(global_options.GLOBAL)]
     lines += ["", "A command takes the following options if its section names them."]
     lines += _table(COMMON)
-    lines += ["", "## Aliases", "", "| Alias | Command |", "|---|---|"]
-    lines += [f"| `{alias}` | `{name}` |" for alias, name in index.ALIASES.items()]
+    aliases = ", ".join(f"`{alias}` for `{name}`" for alias, name in _list_aliases())
+    lines += ["", "## Aliases", tables.paragraph(ALIASES.format(aliases))]
     first_commands: dict[str, str] = {}
     for name, command in index.COMMANDS.items():
         lines += ["", f"## {_heading(name)}", command.about]
-        if command.example:
+        if _shows_more_than_usage(command):
             lines += [f"Example: `quorate {name} {command.example}`"]
         lines += _arguments(name, first_commands)
     return "\n".join(lines) + "\n"
+
+
+def _list_aliases() -> list[tuple[str, str]]:
+    """Lists the aliases that are more than the singular or the plural of their command."""
+    pairs = index.ALIASES.items()
+    return [(alias, name) for alias, name in pairs if alias.rstrip("s") != name.rstrip("s")]
 
 
 def _arguments(name: str, first_commands: dict[str, str]) -> list[str]:
@@ -70,6 +79,11 @@ def _arguments(name: str, first_commands: dict[str, str]) -> list[str]:
         label = "Further options" if own else "Options"
         lines += ["", tables.paragraph(f"{label}: {'; '.join(others)}.")]
     return lines
+
+
+def _shows_more_than_usage(command: table.Command) -> bool:
+    """Whether the example does more than put one plain name in place of a placeholder."""
+    return re.fullmatch(r"(\w[\w-]*)?", command.example) is None
 
 
 def _is_plain_name(option: table.Option) -> bool:

@@ -10,6 +10,7 @@ A [backup and its restore](../guides/backups.md), a [mirror](mirroring.md) and a
 A dash means that they have nothing to do with it. In JSON, a plan names a kind by its key.
 """
 _CELLS = {Fate.CARRIED: "yes", Fate.PARTLY: "partly", Fate.NAMED: "no", Fate.UNTOUCHED: "-"}
+_MIRRORS = set(Way) - {Way.BACKUP, Way.RESTORE, Way.UNDELETE}
 
 
 def page() -> str:
@@ -27,12 +28,18 @@ def page() -> str:
     )
 
 
+def _name_ways(ways: list[Way]) -> str:
+    if not set(ways) >= _MIRRORS:
+        return ", ".join(way.value for way in ways)
+    return ", ".join([*(way.value for way in ways if way not in _MIRRORS), "Any mirror"])
+
+
 def _list_differences(kind: inventory.Kind) -> list[tuple[str, str, str]]:
-    ways: dict[str, list[str]] = {}
+    ways: dict[str, list[Way]] = {}
     for way in Way:
         if difference := kind.explain(way):
-            ways.setdefault(difference, []).append(way.value)
+            ways.setdefault(difference, []).append(way)
     return [
-        (tables.code(kind.key), ", ".join(names), f"{text[0].upper()}{text[1:]}.")
+        (tables.code(kind.key), _name_ways(names), f"{text[0].upper()}{text[1:]}.")
         for text, names in ways.items()
     ]

@@ -15,11 +15,17 @@ from quorate_testbed.generators import tables
 Schema = dict[str, Any]
 
 FIELD_COLUMNS = ("field", "type", "description")
+MAIN_KIND = "BrokerCluster"
+"""The resource whose page explains what the pages of all resources have in common."""
+STATUS_DEPTH = 2
+"""The levels of a status that have rows. `kubectl explain` describes the fields below them."""
+NOTATION = (
+    " A nested field that is marked as required is needed only if you set its parent field. In"
+    " field paths, `[]` stands for each element of a list."
+)
 GUIDES = {
     "BrokerCluster": "[`examples/everything.yaml`](../../examples/everything.yaml) is an example"
-    " that uses most of these fields. A *flanking node* is an optional stateless pod that serves"
-    " the [HTTP Proxy](http-proxy.md), and the *cluster leader* is the broker that acts as Kafka's"
-    " controller.",
+    " that uses most of these fields. The [glossary](glossary.md) explains the terms.",
     "BrokerTopic": "[Manage topics](../guides/topics.md) shows how to use the resource.",
     "BrokerBackup": "[Back up and restore](../guides/backups.md) shows how to use the resource.",
     "BrokerMirror": "[A migration](../guides/move-from-kafka.md#on-kubernetes) shows how to use"
@@ -41,16 +47,44 @@ def resource(which: crds.Resource) -> str:
     introduction = (
         f"This page lists the fields of the `{which.kind}` resource"
         f" (`apiVersion: {model.GROUP}/{model.VERSION}`, short name `{which.short}`)."
-        f" `kubectl explain {which.kind.lower()}.spec` prints the same descriptions."
-        f" {GUIDES[which.kind]} A nested field that is marked as required is needed only if you"
-        " set its parent field. In field paths, `[]` stands for each element of a list."
+        f" `kubectl explain {which.kind.lower()}.PATH` describes any field."
+        f" {GUIDES[which.kind]}"
     )
+    status = crds.schema_of(which.status)
+    _shorten_status(status)
+    if which.kind == MAIN_KIND:
+        introduction += NOTATION
+    else:
+        _refer_to_conditions(status)
     return tables.page(
         tables.title(which.kind, "quorate_operator.model"),
         tables.paragraph(introduction),
         *_sections("spec", crds.schema_of(which.spec)),
-        *_sections("status", crds.schema_of(which.status)),
+        *_sections("status", status),
     )
+
+
+def _shorten_status(node: Schema, depth: int = 0) -> None:
+    """Marks no field as required, because users write none, and only names the deepest fields."""
+    holder = node.get("items", node)
+    holder.pop("required", None)
+    if depth < STATUS_DEPTH:
+        for child in holder.get("properties", {}).values():
+            _shorten_status(child, depth + 1)
+    elif fields := holder.pop("properties", None):
+        node["description"] += f" Its fields are {', '.join(map(tables.code, fields))}."
+
+
+def _refer_to_conditions(status: Schema) -> None:
+    """Replaces the fields of a condition, which all resources share, with a link."""
+    conditions = status["properties"]["conditions"]
+    link = f"[those of a {MAIN_KIND}]({MAIN_KIND.lower()}.md#statusconditions)"
+    description = f"{conditions['description']} They have the same fields as {link}."
+    status["properties"]["conditions"] = {
+        "type": "array",
+        "items": {"type": "object"},
+        "description": description,
+    }
 
 
 def _sections(name: str, schema: Schema) -> Iterator[str]:
@@ -131,7 +165,8 @@ def _type(node: Schema) -> str:
         return f"map of {_type(values)}"
     if "minimum" in node and "maximum" in node:
         return f"{node['type']} ({node['minimum']} to {node['maximum']})"
-    return str(node.get("type", "any"))
+    kind = node.get("type", "any")
+    return " or ".join(kind) if isinstance(kind, list) else str(kind)
 
 
 def chart_values() -> str:

@@ -108,7 +108,7 @@ def page(
         passed = [sum(one[column] == "passed" for one in run) for column in (0, 1)]
         rows += f"| {suite.name} | {suite.version} | {len(run)} | {passed[0]} | {passed[1]} |\n"
         differences += _failures(suite.name, both, reasons.get(suite.name, {}))
-    return head + rows + (DIFFERENCES + differences if differences else EQUAL)
+    return head + rows + (DIFFERENCES + _merge(differences) if differences else EQUAL)
 
 
 def _failures(suite: str, both: Mapping[str, Sequence[str]], reasons: Mapping[str, str]) -> str:
@@ -125,6 +125,17 @@ def _failures(suite: str, both: Mapping[str, Sequence[str]], reasons: Mapping[st
         tests = f"`{key}` ({len(names)} tests)" if len(names) > 1 else f"`{names[0]}`"
         text += f"| {suite} | {tests} | {kafka} | {quorate} | {reasons.get(key, 'not known')} |\n"
     return text
+
+
+def _merge(rows: str) -> str:
+    """Joins the rows of a suite's tests that have the same results and the same cause."""
+    merged: dict[tuple[str, str], list[str]] = {}
+    for row in rows.splitlines(keepends=True):
+        suite, tests, outcome = row.split(" | ", 2)
+        merged.setdefault((suite, outcome), []).append(tests)
+    return "".join(
+        f"{suite} | {', '.join(tests)} | {outcome}" for (suite, outcome), tests in merged.items()
+    )
 
 
 def _lines(text: str, start: str) -> str:
