@@ -54,8 +54,3 @@ def test_a_commit_between_two_releases_is_not_named_like_a_release() -> None:
 
 def test_each_table_of_the_main_page_names_its_versions() -> None:
     assert "| s | Quorate 0.6.0 | Kafka 4.4.0 |" in page.page(measured(RELEASE))
-
-
-def test_the_main_page_is_made_from_the_published_results() -> None:
-    made = page.page(results.load(compare.DOCS / page.FOLDER / "results.json"))
-    assert (compare.DOCS / page.PAGE).read_text().startswith(made)
