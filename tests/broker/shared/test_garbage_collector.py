@@ -1,13 +1,15 @@
 """When a broker collects its reference cycles, and how many objects it visits for that."""
 
+import asyncio
 import gc
 import sys
+import time
 import weakref
 
 import pytest
 
 from quorate_broker.core.groups import commands
-from quorate_broker.shared import garbage_collector
+from quorate_broker.shared import garbage_collector, long_passes
 from quorate_broker.shared.garbage_collector import MEASURE_EVERY_MS, UNFROZEN_OBJECTS, Collector
 from quorate_testkit.broker.fakes.consumer_clients import Client
 from quorate_testkit.broker.harnesses.group_bench import Bench
@@ -119,16 +121,49 @@ def test_frozen_cycles_wait_until_the_replicas_cannot_explain_the_objects(
     assert (old() is None) == is_collected
 
 
-def test_frozen_cycles_are_collected_whenever_scarce_memory_has_grown(monkeypatch):
-    sizes, collected = [100, 890, 910, 950, 1_010], []
-    collector = Collector(1_000, iter(sizes).__next__)
-    freeze_garbage(collector)
-    with monkeypatch.context() as patch:
-        for step, size in enumerate(sizes[1:], 1):
-            patch.setattr(gc, "unfreeze", lambda size=size: collected.append(size))
-            collector.review(10, step * MEASURE_EVERY_MS)
-    assert collected == [910, 1_010]
+@pytest.mark.parametrize(
+    ("frozen", "client_mb", "resident_mb", "is_collected"),
+    [
+        (900_000, 80, 100, False),
+        (900_000, 80, 190, False),
+        (900_000, 50, 100, False),
+        (900_000, 50, 190, True),
+        (900_000, 0, 100, True),
+        (290_000, 0, 190, False),
+    ],
+)
+def test_a_crowd_is_no_leak_and_scarce_memory_tolerates_only_a_small_one(
+    monkeypatch, frozen, client_mb, resident_mb, is_collected
+):
+    monkeypatch.setattr(gc, "get_freeze_count", iter([100_000, frozen]).__next__)
+    collector = Collector(200 * 10**6, lambda: resident_mb * 10**6)
+    old = freeze_garbage(collector)
+    collector._most_frozen = 2 * frozen
+    collector.review(10, MEASURE_EVERY_MS, lambda: client_mb * 10**6)
+    assert (old() is None) == is_collected
     assert gc.get_threshold() == garbage_collector.SCHEDULED_THRESHOLDS
+
+
+def test_a_busy_loop_collects_by_its_work_and_an_idle_one_does_not(monkeypatch):
+    cpu_s = 0.0
+    monkeypatch.setattr(time, "thread_time", lambda: cpu_s)
+
+    async def is_collected(work_s):
+        nonlocal cpu_s
+        cycle = weakref.ref(Cycle())
+        cpu_s += work_s
+        for _ in range(3):
+            await asyncio.sleep(0)
+        return cycle() is None
+
+    async def main():
+        collector = Collector()
+        collector.review(10, 0)
+        collector.follow_work()
+        return [await is_collected(garbage_collector.YOUNG_EVERY_CPU_S * 0.6) for _ in range(4)]
+
+    with asyncio.Runner(loop_factory=long_passes.MeteredLoop) as runner:
+        assert runner.run(main()) == [False, True, False, True]
 
 
 def test_a_coordinator_with_members_and_offsets_is_freed_without_a_collection():

@@ -269,12 +269,14 @@ class Broker:
         scheduler = self.parts.replica_manager.scheduler
         stalls = StallWatch(self.parts.disks, scheduler.health, self._clock.monotonic_ms())
         wrong_clocks: list[int] = []
+        if (collector := self._resources.environment.collector) is not None:
+            collector.follow_work()
         while True:
             now_ms = self._clock.monotonic_ms()
             liveness.tick(now_ms)
             fence.tick(now_ms)
-            if (collector := self._resources.environment.collector) is not None:
-                collector.review(scheduler.replica_count, now_ms)
+            if collector is not None:
+                collector.review(scheduler.replica_count, now_ms, self._count_client_bytes)
             if self._view.serving and self.replica_reconciler.has_tried_all:
                 self.parts.leaders.starting.discard(self._peers.me.node_id)
             before = alive
@@ -300,6 +302,10 @@ class Broker:
             self.parts.controller.changes.notify()
             await asyncio.sleep(liveness.interval_ms / 1000)
             self._record_delay(now_ms + liveness.interval_ms)
+
+    def _count_client_bytes(self) -> int:
+        kinds = self.context.memory_uses.divide(0)
+        return sum(kinds.values()) - kinds[memory_watch.REQUESTS] - kinds[memory_watch.RESPONSES]
 
     def _report_conflicts(self) -> None:
         members = self._resources.cluster_memory.known.members

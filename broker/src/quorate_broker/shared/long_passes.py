@@ -25,6 +25,7 @@ from typing import NamedTuple
 from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 from quorate_broker.shared.loop_load import LoopLoad
+from quorate_broker.shared.tcp.client_sockets import ClientLoop, Events
 
 log = logging.getLogger("quorate_broker.long_passes")
 
@@ -126,6 +127,11 @@ class PassMeter:
         if self._seen:
             self._seen = []
 
+    @property
+    def began_s(self) -> float:
+        """The thread's CPU time at the beginning of this pass."""
+        return self._began_s
+
     def look(self) -> None:
         """Notes what the loop is doing, for the case that this pass becomes a long one."""
         if not self.is_waiting:
@@ -175,7 +181,7 @@ class _Selector(selectors.DefaultSelector):
         self._meter = meter
         self._load = load
 
-    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+    def select(self, timeout: float | None = None) -> Events:
         self._meter.end_pass()
         self._meter.is_waiting = True
         began_s = self._load.now_s()
@@ -187,13 +193,30 @@ class _Selector(selectors.DefaultSelector):
                 self._load.waited_s += self._load.now_s() - began_s
 
 
-class MeteredLoop(asyncio.SelectorEventLoop):
+class MeteredLoop(ClientLoop):
     """An event loop with a `meter` of its passes, and with its `load`."""
 
     def __init__(self) -> None:
         self.meter = PassMeter(time.thread_time, self.time)
         self.load = LoopLoad(time.thread_time, self.time)
-        super().__init__(_Selector(self.meter, self.load))
+        self._chore: tuple[float, Callable[[], None]] | None = None
+        super().__init__(_Selector(self.meter, self.load), time.thread_time)
+
+    def call_after_work(self, cpu_s: float, chore: Callable[[], None]) -> None:
+        """Like `call_later`, but in CPU time. The call replaces one that is not due yet."""
+        self._chore = self.meter.began_s + cpu_s, chore
+
+    def _process_events(self, events: Events) -> None:
+        super()._process_events(events)
+        if self._chore is not None and self.meter.began_s >= self._chore[0]:
+            self.call_soon(self._chore[1])
+            self._chore = None
+
+
+def call_after_work(cpu_s: float, chore: Callable[[], None]) -> None:
+    """See `MeteredLoop.call_after_work`. A loop without a meter never calls `chore`."""
+    if isinstance(loop := asyncio.get_running_loop(), MeteredLoop):
+        loop.call_after_work(cpu_s, chore)
 
 
 def report() -> PassReport | None:

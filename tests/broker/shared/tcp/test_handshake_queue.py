@@ -28,10 +28,12 @@ class Port:
         self.endpoint._is_scheduled = True
         self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 
-    def connect(self, delay_s: float = 0) -> tls.TlsConnection:
+    def connect(self, delay_s: float = 0, host: str = "crowd") -> tls.TlsConnection:
         protocol = asyncio.Protocol()
         connection = tls.TlsConnection(protocol, self._context, self.endpoint, delay_s=delay_s)
-        connection.connection_made(mock.Mock(spec=asyncio.Transport))
+        transport = mock.Mock(spec=asyncio.Transport)
+        transport.get_extra_info.return_value = (host, 1)
+        connection.connection_made(transport)
         return connection
 
     def receive(self, connection: tls.TlsConnection) -> tls.TlsConnection:
@@ -83,3 +85,29 @@ async def test_a_handshake_waits_while_too_many_have_begun() -> None:
     assert [port.run_next() for _ in range(3)] == [first, second, None]
     first.connection_lost(None)
     assert (port.run_next(), port.failures) == (third, [])
+
+
+async def test_an_address_with_few_handshakes_waits_neither_for_queued_nor_for_begun_ones() -> None:
+    port = Port()
+    port.endpoint.max_begun = 8
+    for _ in range(20):
+        port.receive(port.connect())
+    assert sum(port.run_next() is not None for _ in range(20)) == 8
+    other = port.receive(port.connect(host="billing"))
+    assert [port.run_next() for _ in range(2)] == [other, None]
+
+
+async def test_a_full_port_drops_a_stalled_handshake_or_the_newest_of_a_crowd() -> None:
+    port = Port()
+    port.endpoint.max_begun = 2
+    silent = port.connect()
+    queued = [port.receive(port.connect()) for _ in range(7)]
+    assert port.connect()._is_closing
+    await pass_seconds(admission.STALLED_S + 1)
+    newest = port.connect()
+    assert silent._is_closing
+    assert not newest._is_closing
+    assert port.connect()._is_closing, "a handshake that waits for the broker has not stalled"
+    assert not port.connect(host="billing")._is_closing
+    assert newest._is_closing
+    assert not any(connection._is_closing for connection in queued)

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -20,6 +21,10 @@ from quorate_broker.shared.tcp.tls import TlsConnection
 
 if TYPE_CHECKING:
     from quorate_native import DataPath, Received, Returned, TlsSession
+
+RETURNS_PER_PASS = 32
+"""The client connections that Python takes back in one pass of the event loop. Each costs up to
+0.2 ms, and thousands return together when their clients leave or a leader changes."""
 
 
 class Stream(NamedTuple):
@@ -59,6 +64,7 @@ class LentSocket:
         self.transport = transport
         self.path = sockets.path
         self.pin = _pin(transport)
+        self.is_client = False
         self.on_frame: Callable[[bytes], None] | None = None
         """The callback for frames that the data path does not handle, but for which it does not
         return the socket: those of another broker, and the transaction requests of a producer."""
@@ -80,6 +86,8 @@ class LentSockets:
         self._sockets: dict[int, LentSocket] = {}
         self._closing: dict[int, LentSocket] = {}
         """The sockets whose transport is closed, and that the data path has not returned yet."""
+        self._returned: deque[Returned] = deque()
+        """The returned sockets of clients that wait for their turn. They count as lent."""
 
     def lend(
         self,
@@ -127,15 +135,34 @@ class LentSockets:
         """Let all file descriptors close. Call this only after the data path has been closed."""
         for lent in (*self._sockets.values(), *self._closing.values()):
             lent.pin.close()
+        self._returned.clear()
 
     def deliver(self, received: Received) -> None:
         """Pass the results of `DataPath.take_received` to the owners of the sockets."""
         for frame in received.frames:
             if (lent := self._sockets.get(frame.socket)) is not None and lent.on_frame:
                 lent.on_frame(frame.data)
+        is_scheduled = bool(self._returned)
         for back in received.returned:
-            if (lent := self._sockets.pop(back.socket, None)) is not None:
-                lent.take_back(back)
-                lent.owner.returned(back)
-            elif (lent := self._closing.pop(back.socket, None)) is not None:
-                lent.take_back(back)
+            lent = self._sockets.get(back.socket) or self._closing.get(back.socket)
+            if lent is not None and lent.is_client:
+                self._returned.append(back)
+            else:
+                self._take_back(back)
+        if self._returned and not is_scheduled:
+            self._take_back_clients()
+
+    def _take_back_clients(self) -> None:
+        try:
+            for _ in range(min(len(self._returned), RETURNS_PER_PASS)):
+                self._take_back(self._returned.popleft())
+        finally:
+            if self._returned:
+                asyncio.get_running_loop().call_soon(self._take_back_clients)
+
+    def _take_back(self, back: Returned) -> None:
+        if (lent := self._sockets.pop(back.socket, None)) is not None:
+            lent.take_back(back)
+            lent.owner.returned(back)
+        elif (lent := self._closing.pop(back.socket, None)) is not None:
+            lent.take_back(back)

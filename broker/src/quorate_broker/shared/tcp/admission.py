@@ -5,7 +5,8 @@ Read next: `tls` and `net.clients.logins`, which use both classes.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import OrderedDict
+from collections.abc import Callable
 from typing import Generic, TypeVar
 
 T = TypeVar("T")
@@ -13,8 +14,14 @@ T = TypeVar("T")
 OVERDUE_S = 5.0
 """When newcomers wait longer than this, the newest goes first. The client of the oldest might give
 up before its login is complete, and so would every later one in its turn."""
+STALLED_S = 2.0
+"""A client that has let the broker wait for this time gives way when its port is full."""
 _MODEST_PARTS = 32
 _RESERVE_PARTS = 4
+
+
+def add_reserve(most: int) -> int:
+    return most + most // _RESERVE_PARTS
 
 
 class Places(Generic[T]):
@@ -26,22 +33,26 @@ class Places(Generic[T]):
 
     def __init__(self) -> None:
         self._hosts: dict[T, str] = {}
-        self._by_host: Counter[str] = Counter()
+        self._by_host: dict[str, dict[T, None]] = {}
+        """The connections of each address, the oldest first."""
 
     def __len__(self) -> int:
         return len(self._hosts)
 
+    def __contains__(self, connection: T) -> bool:
+        return connection in self._hosts
+
     def count(self, host: str) -> int:
-        return self._by_host[host]
+        return len(self._by_host.get(host, ()))
 
     def add(self, connection: T, host: str) -> None:
         assert connection not in self._hosts
         self._hosts[connection] = host
-        self._by_host[host] += 1
+        self._by_host.setdefault(host, {})[connection] = None
 
     def discard(self, connection: T) -> None:
         if (host := self._hosts.pop(connection, None)) is not None:
-            self._by_host[host] -= 1
+            del self._by_host[host][connection]
             if not self._by_host[host]:
                 del self._by_host[host]
 
@@ -51,29 +62,49 @@ class Places(Generic[T]):
 
     def find_limit(self, host: str, most: int) -> int:
         """Returns `most`, with the reserve if `host` has few connections."""
-        is_modest = self._by_host[host] <= most // _MODEST_PARTS
-        return most + most // _RESERVE_PARTS if is_modest else most
+        is_modest = self.count(host) <= most // _MODEST_PARTS
+        return add_reserve(most) if is_modest else most
+
+    def choose_victim(self, host: str, is_stalled: Callable[[T], bool]) -> T | None:
+        """Returns the connection that gives way to the one that was just added for `host`, if any.
+
+        It belongs to the address with the most: the oldest if that has stalled, and otherwise the
+        newest, which has cost the least work, if `host` has at most half as many.
+        """
+        most = max(self._by_host.values(), key=len)
+        if is_stalled(oldest := next(iter(most))):
+            return oldest
+        return next(reversed(most)) if 2 * self.count(host) <= len(most) else None
 
 
 class Newcomers(Generic[T]):
-    """The connections that wait for their first step."""
+    """The connections that wait for their first step. Their addresses take turns."""
 
     def __init__(self) -> None:
-        self._queued_s: dict[T, float] = {}
+        self._hosts: dict[T, str] = {}
+        self._queued_s: OrderedDict[str, OrderedDict[T, float]] = OrderedDict()
 
     def __bool__(self) -> bool:
-        return bool(self._queued_s)
+        return bool(self._hosts)
 
-    def add(self, connection: T, now_s: float) -> None:
-        self._queued_s[connection] = now_s
+    def add(self, connection: T, host: str, now_s: float) -> None:
+        self._hosts[connection] = host
+        self._queued_s.setdefault(host, OrderedDict())[connection] = now_s
 
     def discard(self, connection: T) -> None:
-        self._queued_s.pop(connection, None)
+        if (host := self._hosts.pop(connection, None)) is not None:
+            del self._queued_s[host][connection]
+            if not self._queued_s[host]:
+                del self._queued_s[host]
 
-    def take_next(self, now_s: float) -> T | None:
-        if not self._queued_s:
-            return None
-        oldest, queued_s = next(iter(self._queued_s.items()))
-        chosen = next(reversed(self._queued_s)) if now_s - queued_s > OVERDUE_S else oldest
-        del self._queued_s[chosen]
+    def find_next_host(self, may_begin: Callable[[str], bool] = lambda _: True) -> str | None:
+        return next(filter(may_begin, self._queued_s), None)
+
+    def take(self, host: str, now_s: float) -> T:
+        """Removes a connection of `host`, whose next turn then comes after all other addresses."""
+        self._queued_s.move_to_end(host)
+        queue = self._queued_s[host]
+        oldest, queued_s = next(iter(queue.items()))
+        chosen = next(reversed(queue)) if now_s - queued_s > OVERDUE_S else oldest
+        self.discard(chosen)
         return chosen

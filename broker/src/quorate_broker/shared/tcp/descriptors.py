@@ -4,7 +4,8 @@ The kernel always assigns the lowest free number, so the number of a new socket 
 are open at least. Connections may use the lower three quarters of the open file limit. Each port
 may have a few connections above that, so that the clients of one port cannot lock out other brokers
 or the Admin API. Further connections are closed as part of `accept`, because asyncio accepts
-hundreds of connections before their protocols see the first one.
+many connections before their protocols see the first one. It would accept a whole backlog in one
+pass of the event loop, so a port also limits that number.
 """
 
 from __future__ import annotations
@@ -17,12 +18,16 @@ import socket
 from collections.abc import Iterable
 from typing import Any
 
+from quorate_broker.shared.tcp import client_sockets
+
 log = logging.getLogger("quorate_broker.tcp.descriptors")
 
 SHARED_PART = 3 / 4
 PORT_PART = 1 / 32
 FREED_PART = 1 / 4
 LOG_INTERVAL_S = 60
+ACCEPTS_PER_PASS = 32
+"""Setting up a connection takes about 0.1 ms. The others wait in the kernel's backlog."""
 
 
 def read_limit() -> int:
@@ -40,21 +45,24 @@ def count_wanted() -> int:
     return int(limit * FREED_PART) if lowest >= limit * SHARED_PART else 0
 
 
-def limit_sockets(sockets: Iterable[socket.socket]) -> list[socket.socket]:
+def limit_sockets(
+    sockets: Iterable[socket.socket], is_for_clients: bool = True
+) -> list[socket.socket]:
     """Replaces the sockets of one port with sockets that apply the limit."""
-    port = _Port()
+    port = _Port(is_for_clients)
     return [_LimitedSocket(each, port) for each in sockets]
 
 
-def limit_server(server: asyncio.Server) -> None:
+def limit_server(server: asyncio.Server, is_for_clients: bool = True) -> None:
     """Applies the limit to a server that was created with `start_serving=False`."""
     # asyncio has no public way to give a server several sockets. A simulated server has none.
     sockets = getattr(server, "_sockets", [])
-    sockets[:] = limit_sockets(sockets)
+    sockets[:] = limit_sockets(sockets, is_for_clients)
 
 
 class _Port:
-    def __init__(self) -> None:
+    def __init__(self, is_for_clients: bool) -> None:
+        self.is_for_clients = is_for_clients
         self._above: list[socket.socket] = []
         """The connections whose numbers are above the shared part."""
         self._next_warning_s = 0.0
@@ -86,10 +94,19 @@ class _LimitedSocket(socket.socket):
         super().__init__(original.family, original.type, original.proto, original.detach())
         self.settimeout(timeout)
         self._port = port
+        self._accepted = 0
 
     def accept(self) -> tuple[socket.socket, Any]:
+        """asyncio calls this until it raises an error, and tries again in the next pass."""
+        accepted = self._accepted
+        self._accepted = 0
+        if accepted == ACCEPTS_PER_PASS:
+            raise BlockingIOError
         connection, address = super().accept()
-        if self._port.admit(connection):
-            return connection, address
-        connection.close()
-        raise ConnectionAbortedError  # asyncio ignores this error, and keeps accepting
+        if not self._port.admit(connection):
+            connection.close()
+            raise ConnectionAbortedError
+        self._accepted = accepted + 1
+        if self._port.is_for_clients:
+            client_sockets.add(connection, address[0])
+        return connection, address

@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate_broker.shared import loop_load
 from quorate_broker.shared.config.tls_files import TlsFiles
-from quorate_broker.shared.tcp.admission import Newcomers, Places
+from quorate_broker.shared.tcp.admission import STALLED_S, Newcomers, Places, add_reserve
 from quorate_broker.shared.tcp.certificates import Read, server_context
 from quorate_broker.shared.tcp.record_layers import (
     NativeRecords,
@@ -122,7 +122,7 @@ class Endpoint:
         """The handshakes that are in progress."""
         self.max_begun = MAX_HANDSHAKES
         """The limit on the handshakes that have had their first step, and so take most memory."""
-        self._begun: set[TlsConnection] = set()
+        self._begun: Places[TlsConnection] = Places()
         self._places: Places[TlsConnection] = Places()
         self._waiting: deque[TlsConnection] = deque()
         """The handshakes that wait for a later step. They go first, so that no work is lost."""
@@ -136,12 +136,18 @@ class Endpoint:
         self.handshakes[connection] = transport
         host = host_of(transport)
         self._places.add(connection, host)
-        if self._places.is_overfull(host, min(MAX_HANDSHAKES, _PLACES_PER_BEGUN * self.max_begun)):
-            self._places.discard(connection)
-            return f"{len(self._places)} handshakes are in progress"
         if self._places.count(host) > MAX_HANDSHAKES_PER_IP:
+            why = f"{MAX_HANDSHAKES_PER_IP} handshakes are in progress from this address"
+        elif self._places.is_overfull(
+            host, min(MAX_HANDSHAKES, _PLACES_PER_BEGUN * self.max_begun)
+        ):
+            why = f"{len(self._places) - 1} handshakes are in progress"
+        else:
+            return None
+        if (victim := self._places.choose_victim(host, TlsConnection.is_stalled)) is None:
             self._places.discard(connection)
-            return f"{MAX_HANDSHAKES_PER_IP} handshakes are in progress from this address"
+            return why
+        victim.give_way(self.handshakes[victim], why)
         return None
 
     def end(self, connection: TlsConnection) -> None:
@@ -150,13 +156,13 @@ class Endpoint:
         self._places.discard(connection)
         self.handshakes.pop(connection, None)
         if connection in self._begun:
-            self._begun.remove(connection)
+            self._begun.discard(connection)
             self._schedule()
 
     def wait(self, connection: TlsConnection, is_first: bool) -> None:
         """Queue the next step of a connection's handshake."""
         if is_first:
-            self._new.add(connection, asyncio.get_running_loop().time())
+            self._new.add(connection, host_of(connection), asyncio.get_running_loop().time())
         else:
             self._waiting.append(connection)
         self._schedule()
@@ -166,22 +172,27 @@ class Endpoint:
         for transport in list(self.handshakes.values()):
             transport.abort()
 
-    @property
-    def _may_begin(self) -> bool:
-        return bool(self._new) and len(self._begun) < self.max_begun
+    def _find_next_host(self) -> str | None:
+        """Returns the address that may begin a handshake. One with few may use the reserve."""
+        begun = self._begun
+        if len(begun) >= add_reserve(self.max_begun):
+            return None
+        return self._new.find_next_host(
+            lambda host: len(begun) < begun.find_limit(host, self.max_begun)
+        )
 
     def _schedule(self) -> None:
-        if (self._waiting or self._may_begin) and not self._is_scheduled:
+        if not self._is_scheduled and (self._waiting or self._find_next_host() is not None):
             self._is_scheduled = True
             asyncio.get_running_loop().call_soon(self._continue)
 
     def _take_next(self) -> TlsConnection | None:
         if self._waiting:
             return self._waiting.popleft()
-        now_s = asyncio.get_running_loop().time()
-        chosen = self._new.take_next(now_s) if self._may_begin else None
-        if chosen is not None:
-            self._begun.add(chosen)
+        if (host := self._find_next_host()) is None:
+            return None
+        chosen = self._new.take(host, asyncio.get_running_loop().time())
+        self._begun.add(chosen, host)
         return chosen
 
     def _continue(self) -> None:
@@ -283,6 +294,8 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         """Whether the connection is queued for the next step of its handshake."""
         self._queued_s = 0.0
         """When that wait began."""
+        self._answered_s = asyncio.get_running_loop().time() + delay_s
+        """Since when the handshake waits for the peer, unless it is queued."""
         self._owed_s = 0.0
         """The time of earlier waits, by which the deadline has not been extended yet."""
         self._is_closing = False
@@ -399,6 +412,17 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         """For how long the handshake has waited for its next step."""
         return asyncio.get_running_loop().time() - self._queued_s if self._is_waiting else 0
 
+    def is_stalled(self) -> bool:
+        """Whether the peer has long let the handshake wait."""
+        silent_s = asyncio.get_running_loop().time() - self._answered_s
+        return silent_s >= STALLED_S and not self._is_waiting
+
+    def give_way(self, transport: asyncio.Transport, reason: str) -> None:
+        """End the handshake, and free its place at once."""
+        self._tcp = transport  # unknown so far if TLS is optional and the peer is silent
+        self._fail(reason)
+        self._end_handshake()
+
     def _end_delay(self) -> None:
         self._tcp.resume_reading()
         loop = asyncio.get_running_loop()
@@ -416,6 +440,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         """Runs one step of the handshake; called by `Endpoint`."""
         self._owed_s += self.waited_s
         self._is_waiting = False
+        self._answered_s = asyncio.get_running_loop().time()
         if self._is_closing:
             return
         self._tcp.resume_reading()

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import gc
+import itertools
 import ssl
 import weakref
 
 import pytest
 
+from quorate_broker.core.wire import frames
 from quorate_broker.core.wire.messages import api_versions, metadata
 from quorate_broker.interfaces.net.clients import logins, roster
 from quorate_broker.interfaces.net.clients.limits import ConnectionLimits
+from quorate_broker.interfaces.net.clients.request_scheduler import RequestScheduler
 from quorate_broker.interfaces.net.clients.server import PLAIN_BYTES, Server
-from quorate_broker.shared.tcp.admission import Places
+from quorate_broker.shared.tcp.admission import STALLED_S, Places
 from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.clients.kafka_client import (
     KafkaClient,
@@ -85,6 +89,76 @@ async def test_leaked_connections_make_room_for_a_new_one(limit: str) -> None:
         assert await leaked[0].closed()
         assert server.memory.connections.used_bytes == 8 * PLAIN_BYTES
         for client in (*leaked, refused, admitted):
+            await client.close()
+
+
+async def connect_as(server: Server, client_id: str) -> asyncio.StreamWriter | None:
+    """Returns None if the server closes the connection instead of answering."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
+    writer.writelines(frames.encode_request(api_versions.ApiVersionsRequest(), 0, 1, client_id))
+    with contextlib.suppress(ConnectionError):
+        if await reader.read(1):
+            return writer
+    writer.close()
+    return None
+
+
+@pytest.mark.parametrize("limit", ["memory", "max.connections"])
+async def test_a_crowd_in_use_gives_way_to_another_application_at_its_address(limit: str) -> None:
+    node = StubNode()
+    node.clock = clock = StubClock()
+    limits = ConnectionLimits(max_connections=100 if limit == "memory" else 32, close_grace_ms=100)
+    async with serving(node, limits) as server:
+        server.memory.connection_bytes = (32 if limit == "memory" else 100) * PLAIN_BYTES
+        crowd = [await connect_as(server, f"job-{number}") for number in range(34)]
+        assert [writer is not None for writer in crowd] == [True] * 32 + [False] * 2
+        silent = [await KafkaClient.connect(server.port) for _ in range(2)]
+        await until(lambda: len(server._trials) == 2)
+        assert await connect_as(server, "billing") is None, "the trials are limited, too"
+        clock.now_ms += round(STALLED_S * 1000)
+        others = [await connect_as(server, "billing") for _ in range(8)]
+        assert [writer is not None for writer in others] == [True] * 6 + [False] * 2
+        assert server.memory.connections.used_bytes == 32 * PLAIN_BYTES
+        for writer in filter(None, crowd + others):
+            writer.close()
+        for client in silent:
+            await client.close()
+
+
+async def test_a_stalled_login_gives_way_to_a_new_one() -> None:
+    node = StubNode()
+    node.clock = clock = StubClock()
+    limits = ConnectionLimits(max_unauthenticated_per_ip=1, close_grace_ms=100)
+    async with serving(node, limits, protocol="SASL_PLAINTEXT") as server:
+        stalled = await KafkaClient.connect(server.port)
+        await stalled.ask(api_versions.ApiVersionsRequest(), 0)
+        assert await connect_as(server, "billing") is None
+        clock.now_ms += round(STALLED_S * 1000)
+        admitted = await connect_as(server, "billing")
+        assert admitted is not None
+        assert await stalled.closed()
+        admitted.close()
+        await stalled.close()
+
+
+async def test_requests_that_have_waited_are_answered_over_several_turns() -> None:
+    node = StubNode()
+    (partition,) = node.topic("t")
+    partition.hold_commits = True
+    async with serving(node) as server:
+        server.answers = RequestScheduler(2)
+        crowd = [await KafkaClient.connect(server.port) for _ in range(7)]
+        for client in crowd:
+            client.send(produce_request("t", some_batch(b"x")), 9)
+        await until(lambda: partition.appends == len(crowd))
+        partition.commit()
+        waiting = [len(crowd)]
+        while waiting[-1]:
+            await asyncio.sleep(0)
+            waiting.append(sum(connection.busy for connection in server._connections))
+        assert max(before - after for before, after in itertools.pairwise(waiting)) <= 2
+        for client in crowd:
+            assert (await client.receive()).responses[0].partition_responses[0].error_code == 0
             await client.close()
 
 

@@ -54,7 +54,17 @@ async def _find_in_parts(
         found = _find(context, call, key_type, keys[at : at + _KEYS_PER_STEP])
         return await found if isinstance(found, Coroutine) else found
 
-    parts = await pacing.gather(find, range(0, len(keys), _KEYS_PER_STEP))
+    parts = []
+    pacer = pacing.Pacer()
+    for at in range(0, len(keys), _KEYS_PER_STEP):
+        if pacer.is_due(_KEYS_PER_STEP):
+            await pacer.pause()
+        found = _find(context, call, key_type, keys[at : at + _KEYS_PER_STEP])
+        if isinstance(found, Coroutine):  # the remaining parts wait side by side
+            found.close()
+            parts += await pacing.gather(find, range(at, len(keys), _KEYS_PER_STEP))
+            break
+        parts.append(found)
     return Response(coordinators=[one for part in parts for one in part.coordinators])
 
 

@@ -42,6 +42,7 @@ from quorate_broker.interfaces.net.clients.connection_loan import ConnectionLoan
 from quorate_broker.interfaces.net.clients.connection_server import ConnectionServer
 from quorate_broker.interfaces.net.clients.request_decoder import RequestDecoder
 from quorate_broker.interfaces.net.clients.request_time import RequestTimer
+from quorate_broker.interfaces.net.clients.roster import find_application
 from quorate_broker.interfaces.net.clients.session import NotAuthenticated, Session
 from quorate_broker.interfaces.net.clients.slot import Slot
 from quorate_broker.interfaces.net.clients.throttling import ConnectionThrottle
@@ -83,6 +84,9 @@ class Connection(asyncio.BufferedProtocol):
         self.client_id = ""
         self.used_ms = 0
         """When the last request started in Python."""
+        self.estimated_bytes = 0
+        self.is_on_trial = False
+        """Whether the server is full, and decides at the first request who has to give way."""
         self._flushing = False
         self._reading_paused = False
         self._writing_paused = False
@@ -458,7 +462,7 @@ class Connection(asyncio.BufferedProtocol):
         if begun < self._limits.max_started_per_connection and self._server.scheduler.try_start():
             return True
         self._is_deferred = True
-        self._server.scheduler.defer(self._resume_deferred)
+        self._server.scheduler.defer(self._resume_deferred, find_application(self))
         return False
 
     @property
@@ -521,6 +525,8 @@ class Connection(asyncio.BufferedProtocol):
         self._previous_api_key = header.api_key
         self.client_id = header.client_id or ""
         self.used_ms = self._server.context.clock.monotonic_ms()
+        if self.is_on_trial and not self._server.end_trial(self):
+            return
         self._timer.begin(call, header.api_key)
         if handle is None and (lending := self._server.lending) is not None:
             is_due = self._loan.count(call, request, len(frame))
@@ -573,8 +579,18 @@ class Connection(asyncio.BufferedProtocol):
         slot.missing -= 1
         if not future.cancelled():
             future.exception()  # marks the exception as retrieved; `finish` handles it
-        if slot.missing == 0 and not self._closed:
+        if slot.missing == 0:
+            self._finish_in_turn(slot, pending)
+
+    def _finish_in_turn(self, slot: Slot, pending: Pending[object]) -> None:
+        """One write can end the long polls of thousands of consumers."""
+        if self._closed:
+            return
+        if self._server.answers.try_start():
             self._timer.measure(self._finish, slot, pending)
+        else:
+            resume = functools.partial(self._finish_in_turn, slot, pending)
+            self._server.answers.defer(resume, find_application(self))
 
     def _finish(self, slot: Slot, pending: Pending[object]) -> None:
         try:

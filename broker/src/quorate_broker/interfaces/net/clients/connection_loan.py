@@ -339,6 +339,7 @@ class ConnectionLoan:
         if self.socket is None:
             self._end(0, None)
             return False
+        self.socket.is_client = True
         self.socket.on_frame = self._take_forwarded
         lending.add(self)
         received.clear()

@@ -32,10 +32,13 @@ class ConnectionServer(RequestServer, Protocol[ConnectionT]):
 
     budget: MemoryBudget
     scheduler: RequestScheduler
+    answers: RequestScheduler
     lending: ClientLending | None
     closing: bool
 
     def admit(self, connection: ConnectionT, transport: asyncio.Transport) -> bool: ...
+
+    def end_trial(self, connection: ConnectionT) -> bool: ...
 
     def await_login(self, connection: ConnectionT) -> None: ...
 

@@ -11,10 +11,10 @@ reach their deadlines before any has finished. Next: `session`.
 from __future__ import annotations
 
 import asyncio
-from typing import Protocol
+from typing import Generic, Protocol, TypeVar
 
 from quorate_broker.interfaces.net.clients.limits import ConnectionLimits
-from quorate_broker.shared.tcp.admission import Newcomers, Places
+from quorate_broker.shared.tcp.admission import STALLED_S, Newcomers, Places
 
 LOGINS_PER_TURN = 4
 
@@ -23,22 +23,29 @@ class Stranger(Protocol):
     """A connection before its login."""
 
     peer_host: str
+    used_ms: int
+
+    @property
+    def waiting(self) -> bool: ...
 
     def begin_login(self) -> None: ...
 
 
-class Logins:
+StrangerT = TypeVar("StrangerT", bound=Stranger)
+
+
+class Logins(Generic[StrangerT]):
     """The unauthenticated connections of one server."""
 
     def __init__(self) -> None:
-        self._places: Places[Stranger] = Places()
-        self._new: Newcomers[Stranger] = Newcomers()
+        self._places: Places[StrangerT] = Places()
+        self._new: Newcomers[StrangerT] = Newcomers()
         self._is_scheduled = False
 
     def __len__(self) -> int:
         return len(self._places)
 
-    def add(self, connection: Stranger, limits: ConnectionLimits) -> str | None:
+    def add(self, connection: StrangerT, limits: ConnectionLimits) -> str | None:
         """Count a new connection. If it exceeds a limit, return the reason for refusing it."""
         host = connection.peer_host
         self._places.add(connection, host)
@@ -48,12 +55,19 @@ class Logins:
             return f"{count - 1} clients at this address have not authenticated yet"
         return None
 
-    def wait(self, connection: Stranger) -> None:
+    def choose_victim(self, newcomer: StrangerT, now_ms: int) -> StrangerT | None:
+        """Returns the connection that gives way if `add` has returned a reason, or None."""
+        return self._places.choose_victim(
+            newcomer.peer_host,
+            lambda oldest: not oldest.waiting and now_ms - oldest.used_ms >= STALLED_S * 1000,
+        )
+
+    def wait(self, connection: StrangerT) -> None:
         """Call the connection's `begin_login` when it has its turn."""
-        self._new.add(connection, asyncio.get_running_loop().time())
+        self._new.add(connection, connection.peer_host, asyncio.get_running_loop().time())
         self._schedule()
 
-    def discard(self, connection: Stranger) -> None:
+    def discard(self, connection: StrangerT) -> None:
         """Stops counting a connection that has authenticated or was closed."""
         self._places.discard(connection)
         self._new.discard(connection)
@@ -67,6 +81,6 @@ class Logins:
         self._is_scheduled = False
         now_s = asyncio.get_running_loop().time()
         for _ in range(LOGINS_PER_TURN):
-            if (connection := self._new.take_next(now_s)) is not None:
-                connection.begin_login()
+            if (host := self._new.find_next_host()) is not None:
+                self._new.take(host, now_s).begin_login()
         self._schedule()

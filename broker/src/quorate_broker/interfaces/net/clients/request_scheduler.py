@@ -1,9 +1,10 @@
-"""Limits how many requests of a listener start in one turn (iteration) of the event loop.
+"""Limits the work on a listener's requests in one turn (iteration) of the event loop.
 
 Without a limit, a client that pipelines a thousand requests could block the event loop and delay
 even the heartbeats between brokers. Instead, a connection starts a few requests and then moves to
 the end of a queue. Once the limit for the turn is reached, all connections wait for the next turn.
 A turn also has a limited time, because some requests cost a thousand times as much as others.
+Applications take turns in the queue, so one with a thousand connections hardly delays the others.
 `connection` uses this module.
 """
 
@@ -11,22 +12,24 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 
-TURN_S = 0.02
+from quorate_broker.shared.fair_queue import FairQueue
+
+TURN_S = 0.005
 """After this time, no further request starts. The handlers that run as tasks get the same time."""
 
 
 class RequestScheduler:
-    """The per-turn request limit that the connections of one listener share."""
+    """The per-turn limit that the connections of one listener share."""
 
     def __init__(self, max_per_turn: int) -> None:
         self._max_per_turn = max_per_turn
         self._remaining = max_per_turn
         self._renewal_due = False
-        self._deferred: deque[Callable[[], None]] = deque()
+        self._deferred: FairQueue[Callable[[], None]] = FairQueue()
         self._starts_until_s = self._tasks_until_s = math.inf
+        self._waiting_tasks = 0
 
     def try_start(self) -> bool:
         """Whether one more request may start in this turn."""
@@ -43,15 +46,19 @@ class RequestScheduler:
     async def wait_for_time(self) -> None:
         """Return in the first turn that has time for the task of one more handler."""
         loop = asyncio.get_running_loop()
-        while loop.time() >= self._tasks_until_s:  # noqa: ASYNC110 - waits for the next turn
-            await asyncio.sleep(0)
+        self._waiting_tasks += 1
+        try:
+            while loop.time() >= self._tasks_until_s:  # noqa: ASYNC110 - waits for the next turn
+                await asyncio.sleep(0)
+        finally:
+            self._waiting_tasks -= 1
         if self._tasks_until_s == math.inf:
             self._tasks_until_s = loop.time() + TURN_S
             loop.call_soon(setattr, self, "_tasks_until_s", math.inf)
 
-    def defer(self, resume: Callable[[], None]) -> None:
-        """Call `resume` in a later turn, after the callbacks that were deferred earlier."""
-        self._deferred.append(resume)
+    def defer(self, resume: Callable[[], None], application: Hashable = None) -> None:
+        """Call `resume` in a later turn, after the application's earlier callbacks."""
+        self._deferred.add(application, resume)
         self._schedule_renewal()
 
     def _schedule_renewal(self) -> None:
@@ -61,10 +68,17 @@ class RequestScheduler:
 
     def _renew(self) -> None:
         self._renewal_due = False
-        self._remaining = self._max_per_turn
+        # Waiting tasks count, so that a crowd stays in the queue in which applications take turns.
+        self._remaining = max(1, self._max_per_turn - self._waiting_tasks)
         self._starts_until_s = math.inf
-        for _ in range(len(self._deferred)):
-            if self._remaining <= 0:
+        if self._waiting_tasks:
+            self._schedule_renewal()
+        now = asyncio.get_running_loop().time
+        try:
+            for _ in range(min(len(self._deferred), self._max_per_turn)):
+                if self._remaining <= 0 or now() >= self._starts_until_s:
+                    break
+                self._deferred.take()()
+        finally:
+            if self._deferred:
                 self._schedule_renewal()
-                return
-            self._deferred.popleft()()

@@ -3,7 +3,7 @@
 The connections from one address whose client ids are of one family (`shared.families`) count as an
 application. Only the applications with the most connections give way, beginning with the connection
 that has been idle for longest. A connection that is in use gives way only to a client whose address
-has far fewer. So an application that leaks connections loses the leaked ones, and locks nobody out.
+or application has far fewer. So an application that leaks or stalls connections locks nobody out.
 Next: `server`.
 """
 
@@ -33,7 +33,12 @@ class Listed(Protocol):
     def waiting(self) -> bool: ...
 
 
+Application = tuple[str, int]
 ConnectionT = TypeVar("ConnectionT", bound=Listed)
+
+
+def find_application(connection: Listed) -> Application:
+    return connection.peer_host, find_family(connection.client_id)
 
 
 class Roster(Generic[ConnectionT]):
@@ -48,6 +53,9 @@ class Roster(Generic[ConnectionT]):
         self._unused: dict[ConnectionT, None] = {}
         """The candidates that were not seen in use since then."""
         self._ranked_ms = -_RANKING_MS
+        self._owners: dict[ConnectionT, Application] = {}
+        """The connections that were ranked, or have passed `choose_victim` under their name."""
+        self._counts: Counter[Application] = Counter()
 
     def __len__(self) -> int:
         return len(self._sizes)
@@ -68,14 +76,24 @@ class Roster(Generic[ConnectionT]):
         self._places.discard(connection)
         self._ranked.pop(connection, None)
         self._unused.pop(connection, None)
+        self._forget_owner(connection)
 
-    def choose_victim(self, newcomer: ConnectionT, now_ms: int) -> ConnectionT | None:
-        """Returns the connection that gives way, or None if the newcomer has to be refused."""
+    def _forget_owner(self, connection: ConnectionT) -> None:
+        if (owner := self._owners.pop(connection, None)) is not None:
+            self._counts[owner] -= 1
+
+    def choose_victim(
+        self, newcomer: ConnectionT, now_ms: int, is_named: bool = False
+    ) -> ConnectionT | None:
+        """Returns the connection that gives way to the newcomer, if any. The newcomer `is_named`
+        after its first request."""
         if now_ms - self._ranked_ms >= _RANKING_MS:
             self._ranked_ms = now_ms
             self._rank()
         victim = next(reversed(self._ranked), newcomer)
         if _FAR_FEWER * self.count(newcomer.peer_host) <= self.count(victim.peer_host):
+            return victim
+        if is_named and self._is_far_smaller(newcomer, victim):
             return victim
         while self._unused:
             victim = next(reversed(self._unused))
@@ -84,10 +102,18 @@ class Roster(Generic[ConnectionT]):
             del self._unused[victim]
         return None
 
+    def _is_far_smaller(self, newcomer: ConnectionT, victim: ConnectionT) -> bool:
+        self._forget_owner(newcomer)
+        own = self._owners[newcomer] = find_application(newcomer)
+        self._counts[own] += 1
+        return _FAR_FEWER * self._counts[own] <= self._counts[self._owners[victim]]
+
     def _rank(self) -> None:
         family_of = functools.cache(find_family)
         owners = {one: (one.peer_host, family_of(one.client_id)) for one in self._sizes}
         sizes = Counter(owners.values())
+        self._owners = owners
+        self._counts = sizes
         most = max(sizes.values(), default=0)
         large = [one for one, owner in owners.items() if _FAR_FEWER * sizes[owner] > most]
         large.sort(key=lambda one: (one.waiting, one.used_ms), reverse=True)

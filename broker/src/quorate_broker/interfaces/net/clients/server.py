@@ -23,18 +23,25 @@ from quorate_broker.interfaces.net.clients.request_scheduler import RequestSched
 from quorate_broker.interfaces.net.clients.roster import Roster
 from quorate_broker.interfaces.net.rate_limited_log import RateLimitedLog
 from quorate_broker.interfaces.net.tls_ports import make_tls
-from quorate_broker.shared import native
-from quorate_broker.shared.tcp import descriptors, listening, tls
+from quorate_broker.shared import native, pacing
+from quorate_broker.shared.pacing import Steps
+from quorate_broker.shared.tcp import admission, descriptors, listening, tls
 
 if TYPE_CHECKING:
     from quorate_broker.interfaces.kafka.broker_context import BrokerContext
     from quorate_broker.shared import config
 
-_BACKLOG = 1024
+_BACKLOG = 4096
+"""The connections that wait to be accepted. Linux allows this many by default."""
+_ANSWERS_PER_TURN = 256
+_TRIAL_PARTS = 16
+"""A full server takes this part more connections on trial, until they have named their client."""
 PLAIN_BYTES = 16 << 10
 """The memory of a connection without its requests and responses."""
 NATIVE_TLS_BYTES = 36 << 10
 OPENSSL_BYTES = 80 << 10
+_SHED_BYTES = 2 * OPENSSL_BYTES
+"""After the limit was lowered, a new connection displaces only this much, not the whole excess."""
 
 
 class ClientMemory:
@@ -88,6 +95,8 @@ class Server:
         self.memory = memory or ClientMemory(limits.buffer_budget_bytes)
         self.budget = self.memory.requests
         self.scheduler = RequestScheduler(limits.max_started_per_turn)
+        self.answers = RequestScheduler(_ANSWERS_PER_TURN)
+        """Limits the responses to requests that have waited."""
         self.client_errors = RateLimitedLog(context.clock.monotonic_ms)
         self.lending: ClientLending | None = None
         """Passes connections to the native data path. None if that path is not in use."""
@@ -97,7 +106,9 @@ class Server:
         self._connections: dict[Connection, int] = {}
         """For each connection, the bytes that its client had not read at the last check."""
         self._roster: Roster[Connection] = Roster()
-        self._logins = Logins()
+        self._logins: Logins[Connection] = Logins()
+        self._trials: dict[Connection, None] = {}
+        """The connections beyond the limits, the oldest first. They are in no roster."""
         self._orphaned: set[asyncio.Task[None]] = set()
         """The tasks that handle requests of disconnected clients."""
         self._empty = asyncio.Event()
@@ -203,38 +214,78 @@ class Server:
         """Register a connection. If it exceeds a limit, close it and return False."""
         connection.idle_since_ms = connection.used_ms = self.context.clock.monotonic_ms()
         self._connections[connection] = 0
-        self._roster.add(connection)
-        self.memory.connections.add(connection, _estimate_bytes(transport))
+        connection.estimated_bytes = _estimate_bytes(transport)
+        self._enrol(connection)
         self._empty.clear()
-        if (why := self._find_refusal(connection)) is not None:
-            self.client_errors.info(connection.peer_host, "connection refused", why)
+        return self._settle(connection, self._find_refusal(connection))
+
+    def end_trial(self, connection: Connection) -> bool:
+        """Like `admit`, for a connection on trial whose first request has named its client."""
+        connection.is_on_trial = False
+        del self._trials[connection]
+        self._enrol(connection)
+        why = self._check_address(connection) or self._make_room(connection, is_named=True)
+        return self._settle(connection, why)
+
+    def _settle(self, connection: Connection, refusal: str | None) -> bool:
+        if refusal is not None:
+            self.client_errors.info(connection.peer_host, "connection refused", refusal)
             self._drop(connection)
-        return why is None
+        return refusal is None
 
     def _find_refusal(self, connection: Connection) -> str | None:
-        host = connection.peer_host
         if self._refusal:
             return f"the broker serves no clients, because {self._refusal}"
-        if self._roster.count(host) > self.limits.max_connections_per_ip:
-            return f"max.connections.per.ip is {self.limits.max_connections_per_ip}"
-        if not connection.is_authenticated and (why := self._logins.add(connection, self.limits)):
+        if self.closing:
+            return "the listener is closing"
+        if why := self._check_address(connection) or self._await_login(connection):
             return why
-        most = f"max.connections is {self.limits.max_connections}"
-        is_full = len(self._roster) > self.limits.max_connections
-        if self.closing or (is_full and not self._displace(self._roster, connection, most)):
-            return most
+        why = self._make_room(connection, is_named=False)
+        return None if why is None or self._begin_trial(connection, why) else why
+
+    def _check_address(self, connection: Connection) -> str | None:
+        most = self.limits.max_connections_per_ip
+        is_over = self._roster.count(connection.peer_host) > most
+        return f"max.connections.per.ip is {most}" if is_over else None
+
+    def _await_login(self, connection: Connection) -> str | None:
+        if connection.is_authenticated or not (why := self._logins.add(connection, self.limits)):
+            return None
+        victim = self._logins.choose_victim(connection, self.context.clock.monotonic_ms())
+        return None if self._displace(victim, why) else why
+
+    def _make_room(self, newcomer: Connection, is_named: bool) -> str | None:
+        """Close other connections until the newcomer fits, or return why it does not."""
+        now_ms = self.context.clock.monotonic_ms()
+        if len(self._roster) > self.limits.max_connections:
+            why = f"max.connections is {self.limits.max_connections}"
+            if not self._displace(self._roster.choose_victim(newcomer, now_ms, is_named), why):
+                return why
         everyone = self.memory.connections
-        while everyone.used_bytes > self.memory.connection_bytes:
+        allowed_bytes = max(self.memory.connection_bytes, everyone.used_bytes - _SHED_BYTES)
+        while everyone.used_bytes > allowed_bytes:
             why = f"the broker's memory limit leaves room for {len(everyone) - 1} connections"
-            if not self._displace(everyone, connection, why):
+            if not self._displace(everyone.choose_victim(newcomer, now_ms, is_named), why):
                 return why
         return None
 
-    def _displace(self, roster: Roster[Connection], newcomer: Connection, why: str) -> bool:
-        victim = roster.choose_victim(newcomer, self.context.clock.monotonic_ms())
+    def _begin_trial(self, connection: Connection, why: str) -> bool:
+        """Only the client id tells a crowd from its neighbours at the same address."""
+        known = min(self.limits.max_connections, len(self.memory.connections))
+        if len(self._trials) >= known // _TRIAL_PARTS:
+            oldest = next(iter(self._trials), connection)
+            is_stalled = connection.used_ms - oldest.used_ms >= admission.STALLED_S * 1000
+            if not (is_stalled and self._displace(oldest, why)):
+                return False
+        self._disenrol(connection)
+        self._trials[connection] = None
+        connection.is_on_trial = True
+        return True
+
+    def _displace(self, victim: Connection | None, why: str) -> bool:
         if victim is None:
             return False
-        reason = f"client {victim.client_id!r} has among the most connections, and {why}"
+        reason = f"client {victim.client_id!r} gives way to a new connection, because {why}"
         self.client_errors.info(victim.peer_host, "connection closed", reason)
         self._drop(victim)
         return True
@@ -246,6 +297,14 @@ class Server:
 
     def _free_place(self, connection: Connection) -> None:
         self._logins.discard(connection)
+        self._trials.pop(connection, None)
+        self._disenrol(connection)
+
+    def _enrol(self, connection: Connection) -> None:
+        self._roster.add(connection)
+        self.memory.connections.add(connection, connection.estimated_bytes)
+
+    def _disenrol(self, connection: Connection) -> None:
         self._roster.discard(connection)
         self.memory.connections.discard(connection)
 
@@ -304,25 +363,31 @@ class Server:
 
     def _sweep(self) -> None:
         """Close idle and stuck connections, and schedule the next check."""
+        pause_ms = min(self.limits.max_idle_ms, self.limits.frame_deadline_ms) / 4
+        self._sweeper = asyncio.get_running_loop().call_later(pause_ms / 1000, self._sweep)
+        pacing.detach(self._check_all())
+
+    def _check_all(self) -> Steps[None]:
         now_ms = self.context.clock.monotonic_ms()
         self.context.response_memory.recount()
         working = self.context.share_sessions.find_working(now_ms)
         for connection in list(self._connections):
-            if connection.number in working and not self._is_in_the_way(connection):
-                connection.active = True
-            self._check(connection, now_ms)
+            if connection in self._connections:
+                if connection.number in working and not self._is_in_the_way(connection):
+                    connection.active = True
+                self._check(connection, now_ms)
+            yield
         if wanted := descriptors.count_wanted():
-            self._close_longest_idle(wanted, now_ms)
-        pause_ms = min(self.limits.max_idle_ms, self.limits.frame_deadline_ms) / 4
-        loop = asyncio.get_running_loop()
-        self._sweeper = loop.call_later(pause_ms / 1000, self._sweep)
+            yield from self._close_longest_idle(wanted, now_ms)
 
-    def _close_longest_idle(self, count: int, now_ms: int) -> None:
+    def _close_longest_idle(self, count: int, now_ms: int) -> Steps[None]:
         idle = [each for each in self._connections if each.idle_since_ms < now_ms]
         for connection in sorted(idle, key=lambda each: each.idle_since_ms)[:count]:
-            reason = "it is idle, and the broker is near its open file limit"
-            self.client_errors.info(connection.peer_host, "connection closed", reason)
-            connection.abort()
+            if not connection.active:
+                reason = "it is idle, and the broker is near its open file limit"
+                self.client_errors.info(connection.peer_host, "connection closed", reason)
+                connection.abort()
+            yield
 
     def _check(self, connection: Connection, now_ms: int) -> None:
         if self._has_read_more(connection) or connection.active or connection.waiting:

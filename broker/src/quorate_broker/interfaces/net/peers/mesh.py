@@ -127,7 +127,7 @@ class Mesh:
             start_serving=False,
         )
         try:
-            descriptors.limit_server(server)
+            descriptors.limit_server(server, is_for_clients=False)
             await server.start_serving()
             async with asyncio.TaskGroup() as tasks, self._sharing(tasks):
                 for remote in self._registry.remotes.values():

@@ -1,0 +1,128 @@
+"""A crowd of ready sockets is served over several passes, and other sockets do not wait for it."""
+
+import asyncio
+import contextlib
+import gc
+import selectors
+import socket
+import weakref
+
+import pytest
+
+from quorate_broker.shared.tcp import client_sockets, descriptors, listening
+from quorate_broker.shared.tcp.client_sockets import SOCKETS_PER_PASS, SOCKETS_S
+
+
+class Sockets:
+    """A loop whose CPU time passes only while it reads."""
+
+    def __init__(self, stack: contextlib.ExitStack) -> None:
+        self.cpu_s = self.cost_s = 0.0
+        self.loop = client_sockets.ClientLoop(selectors.DefaultSelector(), lambda: self.cpu_s)
+        self._stack = stack
+        self._served: list[str] = []
+        stack.callback(self.loop.close)
+
+    def add_ready(self, name: str, is_client: bool = True) -> socket.socket:
+        near, far = map(self._stack.enter_context, socket.socketpair())
+        far.send(b"x")
+        if is_client:
+            self.loop.add_client(near, name)
+        self.loop.add_reader(near, self._read, near, name)
+        return near
+
+    def _read(self, near: socket.socket, name: str) -> None:
+        near.recv(1, socket.MSG_DONTWAIT)
+        self.cpu_s += self.cost_s
+        self._served.append(name)
+
+    def run_pass(self) -> list[str]:
+        self._served = []
+        self.loop.stop()
+        self.loop.run_forever()
+        return self._served
+
+
+@pytest.fixture
+def sockets():
+    with contextlib.ExitStack() as stack:
+        yield Sockets(stack)
+
+
+def test_a_pass_serves_a_limited_number_of_clients_and_each_only_once(sockets):
+    for _ in range(SOCKETS_PER_PASS + 10):
+        sockets.add_ready("crowd")
+    assert [len(sockets.run_pass()) for _ in range(3)] == [SOCKETS_PER_PASS, 10, 0]
+
+
+def test_a_broker_goes_first_and_another_address_does_not_wait_for_the_crowd(sockets):
+    sockets.cost_s = SOCKETS_S / 2.5
+    for _ in range(20):
+        sockets.add_ready("crowd")
+    assert sockets.run_pass() == ["crowd"] * 3
+    sockets.add_ready("neighbour")
+    sockets.add_ready("broker", is_client=False)
+    assert sockets.run_pass() == ["broker", "crowd", "neighbour", "crowd"]
+
+
+def test_a_socket_that_stops_reading_while_it_waits_is_not_read(sockets):
+    sockets.cost_s = SOCKETS_S
+    crowd = [sockets.add_ready("crowd") for _ in range(2)]
+    assert sockets.run_pass() == ["crowd"]
+    for near in crowd:
+        sockets.loop.remove_reader(near)
+    assert sockets.run_pass() == []
+
+
+def test_a_broker_that_gets_the_descriptor_of_a_former_client_goes_first(sockets):
+    sockets.cost_s = SOCKETS_S
+    for _ in range(3):
+        sockets.add_ready("crowd")
+    former = sockets.add_ready("crowd")
+    descriptor = former.fileno()
+    sockets.loop.remove_reader(former)
+    former.close()
+    assert sockets.add_ready("broker", is_client=False).fileno() == descriptor
+    assert sockets.run_pass() == ["broker", "crowd"]
+
+
+def test_a_port_accepts_a_limited_number_of_connections_in_a_pass(sockets):
+    count = descriptors.ACCEPTS_PER_PASS + 5
+    (port,) = listening.bind("127.0.0.1", 0, count)
+    accepted = []
+
+    class Refusal(asyncio.Protocol):
+        def connection_made(self, transport):
+            accepted[-1] += 1
+            transport.abort()
+
+    server = sockets.loop.run_until_complete(
+        sockets.loop.create_server(Refusal, sock=port, backlog=count)
+    )
+    with contextlib.closing(server), contextlib.ExitStack() as stack:
+        for _ in range(count):
+            stack.enter_context(socket.create_connection(port.getsockname()))
+        while sum(accepted) < count:
+            accepted.append(0)
+            sockets.run_pass()
+        sockets.run_pass()
+    assert max(accepted) == descriptors.ACCEPTS_PER_PASS
+    assert {host for _, host in sockets.loop._clients.values()} == {"127.0.0.1"}
+
+
+def test_an_aborted_transport_is_freed_without_a_garbage_collection(sockets):
+    near, far = socket.socketpair()
+
+    async def abort():
+        transport, _ = await sockets.loop.create_connection(asyncio.Protocol, sock=near)
+        transport.abort()
+        return weakref.ref(transport)
+
+    gc.disable()
+    try:
+        transport = sockets.loop.run_until_complete(abort())
+        sockets.run_pass()
+        assert transport() is None
+    finally:
+        gc.enable()
+        far.close()
