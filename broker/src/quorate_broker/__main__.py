@@ -57,11 +57,15 @@ def run(chosen: argparse.Namespace) -> NoReturn:
     Settings come from FILE, then from QUORATE_… environment variables (upper case, underscores
     for dots), then from --set; later ones win. `quorate-broker config` lists them all.
     """
+    sys.exit(_run_node(chosen.config, _overrides(chosen)))
+
+
+def _run_node(
+    file: pathlib.Path | None, overrides: list[str], startup: Startup | None = None
+) -> int:
     # A crash in native code logs the stack of the crashed thread. The other threads keep running,
     # so reading their stacks could crash the handler before it has logged that stack.
     faulthandler.enable(_STDERR, all_threads=False)
-    file: pathlib.Path | None = chosen.config
-    overrides = _overrides(chosen)
     watched = None if file is None else config.WatchedFile(file)
     settings = _load(file, overrides)
     logging_config = logging_setup.Logs()
@@ -71,14 +75,14 @@ def run(chosen: argparse.Namespace) -> NoReturn:
     unused_security.warn(settings)
     dynamic_config = config.DynamicConfig(settings, config.pinned(os.environ, overrides))
     if watched is None:
-        sys.exit(_serve(dynamic_config))
+        return _serve(dynamic_config, startup=startup)
 
     def apply(changed: config.Settings) -> None:
         logging_config.apply(changed)
         dynamic_config.reread(changed)
 
     again = functools.partial(config.load, file, os.environ, overrides)
-    sys.exit(_serve(dynamic_config, watched.follow(again, apply)))
+    return _serve(dynamic_config, watched.follow(again, apply), startup)
 
 
 def run_as_kafka(chosen: argparse.Namespace) -> NoReturn:
@@ -202,8 +206,16 @@ def dev(chosen: argparse.Namespace) -> NoReturn:
         overrides=tuple(chosen.overrides),
         processors=tuple(map(processor_options.from_namespace, chosen.processors)),
     )
+    overrides = [development.plan.FORMS_AT_ONCE, *options.overrides]
+
+    def run_node(node: development.plan.Node, startup: Startup) -> int:
+        return _run_node(node.config_file, overrides, startup)
+
+    if options.nodes > 1 and development.forking.is_possible():
+        with garbage_collector.importing():
+            import quorate_broker.node  # noqa: F401 - once, for all brokers
     try:
-        sys.exit(development.main(options))
+        sys.exit(development.main(options, run_node))
     except config.ConfigError as error:
         _refuse(error)
 

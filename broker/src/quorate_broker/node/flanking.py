@@ -165,7 +165,7 @@ class FlankingNode:
                 )
             )
             await self._open_proxy(
-                stack, await stack.enter_async_context(serve.task_group()), sign_in
+                stack, await stack.enter_async_context(waiting.task_group()), sign_in
             )
             if settings.registry_enable:
                 await self._open_registry(stack, sign_in)

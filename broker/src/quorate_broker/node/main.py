@@ -17,7 +17,7 @@ import importlib.metadata
 import logging
 import random
 from collections.abc import AsyncIterator, Iterator
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from quorate_broker.core.log import vote_journal
 from quorate_broker.core.log.append_journal.journal import AppendJournal
@@ -35,11 +35,8 @@ from quorate_broker.core.metadata.membership.genesis import Genesis, Phase
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.core.trust import DirectoryTrust
-from quorate_broker.interfaces.admin import app as admin_app
-from quorate_broker.interfaces.admin.metrics import metrics_port
 from quorate_broker.interfaces.net.tls_ports import make_https
-from quorate_broker.interfaces.web import serve as http
-from quorate_broker.interfaces.web.authentication import SignIn
+from quorate_broker.interfaces.web import first_use
 from quorate_broker.node import listeners
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.features import Features
@@ -56,18 +53,22 @@ from quorate_broker.runtime.membership.log_positions import LogPositions
 from quorate_broker.runtime.membership.progress_keeper import ProgressKeeper
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.security.authorization import Authorization
-from quorate_broker.runtime.security.http_sign_in import make_sign_in
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.runtime.settings import config_cache
 from quorate_broker.runtime.storage import memory
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.file_watch import FileWatch
-from quorate_broker.shared import config, long_passes, native, portability, waiting
+from quorate_broker.shared import config, lazy_imports, long_passes, native, portability, waiting
 from quorate_broker.shared.clock import Clock, new_uuid
 from quorate_broker.shared.cluster_clock import ClusterClock
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.garbage_collector import Collector
 from quorate_broker.shared.restart_limits import RESTARTS
+
+if TYPE_CHECKING:
+    from starlette.applications import Starlette
+
+    from quorate_broker.interfaces.web.authentication import SignIn
 
 log = logging.getLogger("quorate_broker.node.main")
 
@@ -379,14 +380,31 @@ class Node:
 
     async def _open_admin(self, stack: contextlib.AsyncExitStack) -> None:
         settings = self._settings
-        admin = admin_app.build(self._view, self._authorization, self._make_sign_in())
-        self.features.dashboard.add_to(admin, self._make_sign_in())
+        build_admin = functools.cache(self._build_admin)
+
+        def build_metrics() -> Starlette:
+            from quorate_broker.interfaces.admin.metrics import metrics_port
+
+            return metrics_port.build_guarded(build_admin(), lambda: self._view.settings)
+
         https = make_https("Admin API", settings.admin_tls, self._clock)
         self._security.add_https("admin", https)
+        load = functools.partial(lazy_imports.call, build_admin)
         await stack.enter_async_context(
-            http.serving(admin, settings.admin_host, settings.admin_port, https)
+            first_use.serving(load, settings.admin_host, settings.admin_port, https)
         )
-        await metrics_port.open_if_wanted(stack, admin, lambda: self._view.settings)
+        if settings.metrics_port:
+            load = functools.partial(lazy_imports.call, build_metrics)
+            await stack.enter_async_context(
+                first_use.serving(load, settings.metrics_host, settings.metrics_port)
+            )
+
+    def _build_admin(self) -> Starlette:
+        from quorate_broker.interfaces.admin import app
+
+        admin = app.build(self._view, self._authorization, self._make_sign_in())
+        self.features.dashboard.add_to(admin, self._make_sign_in())
+        return admin
 
     async def _wait_for_replicas_and_users(self, member: Broker) -> None:
         await waiting.at_most(REPLICA_OPEN_TIMEOUT_S, member.replica_reconciler.wait_until_open())
@@ -459,6 +477,8 @@ class Node:
 
         The Admin API starts before the users are loaded, so the authenticator is looked up lazily.
         """
+        from quorate_broker.runtime.security.http_sign_in import make_sign_in
+
         return make_sign_in(
             self.dynamic_config,
             self._clock,

@@ -11,9 +11,7 @@ import asyncio
 import dataclasses
 import resource
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Protocol, TypeVar
-
-from prometheus_client.core import Metric
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.conditions import Conditions
@@ -26,7 +24,6 @@ from quorate_broker.interfaces.admin.findings import rules
 from quorate_broker.interfaces.admin.flanking.flanking_registry import (
     FlankingNode,
 )
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.interfaces.admin.http.responses import (
     ControllerStatus,
     OpenTransaction,
@@ -58,6 +55,11 @@ from quorate_broker.runtime.security.users import Users
 from quorate_broker.runtime.storage import disk_usage
 from quorate_broker.shared import config, long_passes, loop_load, pacing, portability
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 SCAN_US_PER_PARTITION = 10
 APPLY_TIMEOUT_S = 5.0

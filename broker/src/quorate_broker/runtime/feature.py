@@ -8,14 +8,12 @@ broker has joined a cluster. Read next: `feature_ports`, for the calls in the ot
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
-
-from prometheus_client.core import Metric
+from typing import TYPE_CHECKING
 
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.genesis import Genesis, Wait
 from quorate_broker.core.metadata.next_steps import Finding
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.interfaces.admin.view import Overview
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.components import BrokerComponents
@@ -29,6 +27,11 @@ from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
 from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import still_starting
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 Answer = bytes | Awaitable[bytes]
 """The body of a response to another broker. A handler that never waits returns it directly."""
@@ -95,7 +98,7 @@ class Feature:
         return {}
 
     def routes(self) -> list[Endpoint]:
-        """Return the routes of the Admin API."""
+        """Import and return the routes of the Admin API. A thread calls this at the first use."""
         return []
 
     async def open_ports(self, ports: HttpPorts) -> None:

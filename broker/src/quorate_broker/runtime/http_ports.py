@@ -1,22 +1,22 @@
-"""Opens the HTTP ports of features, with TLS and authentication. Read next: `web.serve`."""
+"""Opens the HTTP ports of features, with TLS and authentication. Read next: `web.first_use`."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-
-from starlette.applications import Starlette
+from typing import TYPE_CHECKING
 
 from quorate_broker.core.security.sasl import AuthenticationUnavailable, Authenticator
 from quorate_broker.interfaces.net.tls_ports import make_https
-from quorate_broker.interfaces.web import authentication
-from quorate_broker.interfaces.web import serve as http
+from quorate_broker.interfaces.web import first_use
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
-from quorate_broker.runtime.security.http_sign_in import make_sign_in
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.shared.config.tls_files import TlsFiles
 from quorate_broker.shared.data_classes import dataclass
+
+if TYPE_CHECKING:
+    from quorate_broker.interfaces.web import authentication
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +30,8 @@ class HttpPorts:
     security: SecurityState
 
     def make_sign_in(self, is_required: bool) -> authentication.SignIn:
+        from quorate_broker.runtime.security.http_sign_in import make_sign_in
+
         parts = self.parts
         return make_sign_in(parts.dynamic_config, parts.clock, is_required, self.find_authenticator)
 
@@ -40,9 +42,14 @@ class HttpPorts:
         return self.context.authenticator
 
     async def serve(
-        self, title: str, key: str, app: Starlette, address: tuple[str, int], tls: TlsFiles | None
+        self,
+        title: str,
+        key: str,
+        load_app: first_use.LoadApp,
+        address: tuple[str, int],
+        tls: TlsFiles | None,
     ) -> None:
         """`title` names the port in log lines, and `key` in the security status."""
         https = make_https(title, tls, self.parts.clock)
         self.security.add_https(key, https)
-        await self.stack.enter_async_context(http.serving(app, *address, https))
+        await self.stack.enter_async_context(first_use.serving(load_app, *address, https))

@@ -11,14 +11,16 @@ import re
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field
-from typing import Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 import msgspec
-from prometheus_client.core import CounterMetricFamily, Metric
 
 from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.data_classes import dataclass
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
 
 RECENT_MS = 15 * 60_000
 """How long a refusal is a finding. The alert has the same period."""
@@ -110,6 +112,8 @@ class Refusals(Generic[E]):
 
     def metrics(self) -> Iterable[Metric]:
         """Return a snapshot. A thread may call this, because each copy is a single step."""
+        from prometheus_client.core import CounterMetricFamily
+
         families = {
             outcome: CounterMetricFamily(
                 f"{self._kinds.prefix}_{outcome}", meaning, labels=("topic", "reason")

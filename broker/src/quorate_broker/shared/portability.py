@@ -31,6 +31,8 @@ SYNCFS_REPORTS_ERRORS = IS_LINUX and _KERNEL >= (5, 8)
 """Whether syncfs exists and reports failed writes, as fdatasync does."""
 HAS_DIRECT_READS = hasattr(os, "RWF_NOWAIT") and hasattr(os, "O_DIRECT")
 """Whether `log.bulk_read` may be used."""
+CAN_FORK = IS_LINUX
+"""Whether a child may go on without exec. The system libraries of macOS may then crash."""
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
 _UNSUPPORTED = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY})
@@ -403,6 +405,11 @@ def die_with(parent: int) -> Callable[[], None]:
             os._exit(1)
 
     return arm
+
+
+def list_descriptors() -> list[int]:
+    """Return the open file descriptors of this process. Raises OSError."""
+    return [int(name) for name in os.listdir("/dev/fd")]
 
 
 class Process(NamedTuple):

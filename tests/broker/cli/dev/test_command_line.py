@@ -66,7 +66,7 @@ def test_dev_names_the_user_that_cannot_write_its_data(
         raise OSError(number, os.strerror(number))
 
     monkeypatch.setattr(dev.directory, "lock", refuse)
-    assert dev.main(dev.Options(data=pathlib.Path("/volume"))) == 1
+    assert dev.main(dev.Options(data=pathlib.Path("/volume")), None) == 1
     assert f"let user {os.getuid()} write to /volume" in capsys.readouterr().err
 
 

@@ -11,20 +11,20 @@ from quorate_broker.core.groups.departures import Reason
 from quorate_broker.core.groups.share.report import Jobs
 from quorate_broker.core.quotas.quota_manager import QuotaReport, UsageReport
 from quorate_broker.features.backups import metrics as backup_metrics
-from quorate_broker.features.backups.metrics import BackupReport
+from quorate_broker.features.backups.shapes import BackupReport
 from quorate_broker.features.balancing import metrics as balancing_metrics
-from quorate_broker.features.balancing.metrics import BalancerCounters
+from quorate_broker.features.balancing.counters import BalancerCounters
 from quorate_broker.features.balancing.rules.reports import Rate
 from quorate_broker.features.consumer_lag import metrics as consumer_lag_metrics
-from quorate_broker.features.consumer_lag.metrics import ConsumerGroupCounters, GroupLag
+from quorate_broker.features.consumer_lag.counters import ConsumerGroupCounters, GroupLag
 from quorate_broker.features.mirroring import metrics as mirroring_metrics
 from quorate_broker.features.mirroring.metrics import MirrorSnapshot
 from quorate_broker.features.processors import routes as processor_routes
 from quorate_broker.features.proxy.produce.refusals import Refusals
-from quorate_broker.features.registry import feature as registry_feature
+from quorate_broker.features.registry import metrics as registry_metrics
 from quorate_broker.features.registry.entry import Statistics
 from quorate_broker.features.tiering import metrics as tiering_metrics
-from quorate_broker.features.tiering.metrics import TieredStorageReport
+from quorate_broker.features.tiering.shapes import TieredStorageReport
 from quorate_broker.features.validation import flaws
 from quorate_broker.interfaces.admin.flanking import flanking_app
 from quorate_broker.interfaces.admin.flanking.processor_status import ProcessorStatus
@@ -78,7 +78,7 @@ FEATURES = [
     list(consumer_lag_metrics.collect(GROUPS)),
     list(mirroring_metrics.collect(MirrorSnapshot(["old"], {}, [], {}))),
     list(refusals.Refusals(flaws.KINDS, SystemClock(), lambda: None).metrics()),
-    list(registry_feature.collect_metrics(Statistics())),
+    list(registry_metrics.collect(Statistics())),
     list(
         tiering_metrics.collect(
             TieredStorageReport(True, {"orders": 1}, 1, 1, 1, 1, 1, 1, 1, {"upload": 1})

@@ -2,8 +2,8 @@
 
 Every node is a normal broker process with its own files, on 127.0.0.1 unless --host is given.
 `plan` assigns ports and settings, and `directory` locks the data directory so that no second `dev`
-can use it. `supervisor` starts, watches and stops the processes, and `probe` polls their Admin API.
-Read next: `plan`.
+can use it. `forking` starts the brokers, `supervisor` watches and stops all processes, and `probe`
+polls their Admin API. Read next: `plan`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-from quorate_broker.cli.dev import directory, free_ports, plan, supervisor
+from quorate_broker.cli.dev import directory, forking, free_ports, plan, supervisor
 from quorate_broker.cli.dev.plan import Options
 from quorate_broker.shared import config, native
 from quorate_broker.shared.clock import SystemClock
@@ -27,18 +27,18 @@ from quorate_broker.shared.clock import SystemClock
 __all__ = ["Options", "main"]
 
 
-def main(options: Options) -> int:
+def main(options: Options, run_node: forking.RunNode) -> int:
     """Run until a signal; returns the exit code. Raises ConfigError."""
     if options.data is None:
         temporary = pathlib.Path(tempfile.mkdtemp(prefix="quorate-dev-"))
         try:
-            return _run_locked(options, temporary)
+            return _run_locked(options, temporary, run_node)
         finally:
             shutil.rmtree(temporary, ignore_errors=True)
-    return _run_locked(options, options.data.absolute())
+    return _run_locked(options, options.data.absolute(), run_node)
 
 
-def _run_locked(options: Options, base: pathlib.Path) -> int:
+def _run_locked(options: Options, base: pathlib.Path, run_node: forking.RunNode) -> int:
     """Lock the directory and check it before anything in it is changed."""
     wrong = plan.check_hosts(options) + plan.check_processors(options, base)
     if wrong:
@@ -51,7 +51,7 @@ def _run_locked(options: Options, base: pathlib.Path) -> int:
             for message in directory.end_leftovers(nodes):
                 supervisor.report(message)
             with _with_registry_ports(options, nodes) as complete:
-                return _serve(complete, base, plan.nodes(complete, base))
+                return _serve(complete, base, plan.nodes(complete, base), run_node)
     except directory.InUseError as error:
         sys.stderr.write(f"quorate-broker: {error}\n")
     except OSError as error:
@@ -77,7 +77,9 @@ def _with_registry_ports(options: Options, nodes: list[plan.Node]) -> Iterator[O
         yield dataclasses.replace(options, registry_port=first, preferred_registry_port=preferred)
 
 
-def _serve(options: Options, base: pathlib.Path, nodes: list[plan.Node]) -> int:
+def _serve(
+    options: Options, base: pathlib.Path, nodes: list[plan.Node], run_node: forking.RunNode
+) -> int:
     taken = directory.taken_ports(nodes)
     if taken:
         sys.stderr.write("".join(f"quorate-broker: {message}\n" for message in taken))
@@ -86,7 +88,8 @@ def _serve(options: Options, base: pathlib.Path, nodes: list[plan.Node]) -> int:
     plan.check(nodes, options.overrides, os.environ)
     directory.rotate_logs(nodes)
     _report_data_path(config.load(nodes[0].config_file, os.environ, options.overrides))
-    cluster = supervisor.Supervisor(nodes, options, base, SystemClock())
+    forked = forking.start_brokers(nodes, run_node)
+    cluster = supervisor.Supervisor(nodes, options, base, SystemClock(), forked)
     return asyncio.run(cluster.run())
 
 

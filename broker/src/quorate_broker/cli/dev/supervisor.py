@@ -1,6 +1,6 @@
 """Starts, watches and stops the processes of the nodes.
 
-    start all -> poll until all are ready -> print `ready …` -> wait for a signal -> stop all
+    start all -> wait until all are ready -> print `ready …` -> wait for a signal -> stop all
 
 Each node runs in its own Unix session, so Ctrl-C in the terminal reaches only `dev`, which then
 stops the nodes cleanly. If `dev` is killed, Linux kills the nodes too (the parent-death signal). A
@@ -21,13 +21,14 @@ import pathlib
 import shutil
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TextIO
 
-from quorate_broker.cli.dev import plan, probe
+from quorate_broker.cli.dev import plan
+from quorate_broker.cli.dev.forking import ForkedNode
 from quorate_broker.features.processors import options as processor_options
 from quorate_broker.interfaces.admin.flanking import processor_status as status
-from quorate_broker.shared import config
+from quorate_broker.shared import config, waiting
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.portability import die_with
 
@@ -38,6 +39,8 @@ RESTART_DELAYS_SECONDS = (0.2, 1.0, 5.0)
 STEADY_MS = 30_000
 TAIL_BYTES = 4_000
 EXIT_CONFIG = 2
+
+Process = asyncio.subprocess.Process | ForkedNode
 
 
 class _Stop(Exception):
@@ -53,7 +56,10 @@ class Supervisor:
         options: plan.Options,
         base: pathlib.Path,
         clock: Clock,
+        forked: Mapping[int, ForkedNode],
     ) -> None:
+        """`forked` has the nodes that already run. Each other start is a new interpreter."""
+        self._forked = forked
         self._nodes = nodes
         self._options = options
         self._base = base
@@ -87,9 +93,11 @@ class Supervisor:
     async def _supervise(self, node: plan.Node) -> None:
         """Run one node. If --restart was given, restart the node whenever it exits."""
         failures = 0
+        running = self._forked.get(node.node_id)
         while True:
             started_ms = self._clock.monotonic_ms()
-            code = await self._run_once(node)
+            code = await self._watch(node, running or await self._start(node))
+            running = None
             if self._clock.monotonic_ms() - started_ms > STEADY_MS:
                 failures = 0
             if not self._should_restart(node, code):
@@ -97,9 +105,9 @@ class Supervisor:
             await asyncio.sleep(RESTART_DELAYS_SECONDS[min(failures, 2)])
             failures += 1
 
-    async def _run_once(self, node: plan.Node) -> int:
+    async def _start(self, node: plan.Node) -> asyncio.subprocess.Process:
         with node.log_file.open("ab") as log:
-            process = await asyncio.create_subprocess_exec(
+            return await asyncio.create_subprocess_exec(
                 *_command(node, self._options.overrides),
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=log,
@@ -107,6 +115,8 @@ class Supervisor:
                 start_new_session=True,
                 preexec_fn=die_with(os.getpid()),
             )
+
+    async def _watch(self, node: plan.Node, process: Process) -> int:
         try:
             _write_atomically(node.pid_file, f"{process.pid}\n")
             return await process.wait()
@@ -158,12 +168,23 @@ class Supervisor:
         return found.state is status.State.STARTING
 
     async def _wait_for_nodes(self, started_ms: int) -> None:
+        """Only the Admin API knows whether several nodes have found each other, and why a start
+        takes long. It is asked as late as possible, because a broker has to load it first."""
+        all_serve = await waiting.at_most(REPORT_INTERVAL_MS / 1000, self._wait_for_forked())
+        if all_serve and len(self._forked) == len(self._nodes) == 1:
+            return
+        from quorate_broker.cli.dev import probe
+
         report_ms = started_ms + REPORT_INTERVAL_MS
-        while waiting := await probe.not_ready(self._nodes):
+        while reasons := await probe.not_ready(self._nodes):
             if self._clock.monotonic_ms() > report_ms:
-                report(f"still waiting: {'; '.join(waiting)}")
+                report(f"still waiting: {'; '.join(reasons)}")
                 report_ms += REPORT_INTERVAL_MS
             await asyncio.sleep(POLL_SECONDS)
+
+    async def _wait_for_forked(self) -> None:
+        for node in self._forked.values():
+            await node.serves.wait()
 
     def _announce(self, started_ms: int) -> None:
         """Print the `ready …` line that scripts wait for."""
@@ -201,7 +222,7 @@ async def _keep_running(processor: processor_options.Options) -> None:
         await asyncio.sleep(RESTART_DELAYS_SECONDS[1])
 
 
-async def _end(process: asyncio.subprocess.Process) -> None:
+async def _end(process: Process) -> None:
     """Send SIGTERM, and send SIGKILL if the process does not exit within `GRACE_SECONDS`."""
     if process.returncode is not None:
         return

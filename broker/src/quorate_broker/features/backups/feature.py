@@ -1,4 +1,4 @@
-"""Registers backups with the broker, which imports their service only if it has a store."""
+"""Registers backups with the broker, which imports their service at its first use."""
 
 from __future__ import annotations
 
@@ -9,14 +9,11 @@ import uuid
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING
 
-from prometheus_client.core import Metric
-
 from quorate_broker.core.metadata.membership.genesis import Genesis, Wait
-from quorate_broker.features.backups import metrics, restored_retention, routes, store_routes
-from quorate_broker.features.backups.routes import RetentionHold
+from quorate_broker.features.backups import restored_retention
 from quorate_broker.features.backups.service import METHOD, RESTORE_METHOD
 from quorate_broker.features.backups.service.last_backup import LastBackup
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
+from quorate_broker.features.backups.shapes import RetentionHold, no_restore
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.feature import Answer, Feature, Requests, Tasks
 from quorate_broker.runtime.resources import BrokerResources
@@ -24,8 +21,11 @@ from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
     from quorate_broker.features.backups.service.restore import Restorer
     from quorate_broker.features.backups.service.service import BackupService
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 log = logging.getLogger("quorate_broker.node.backups.feature")
 
@@ -42,7 +42,7 @@ class BackupFeature(Feature):
         super().__init__(view)
         self.pinned_logs: dict[str, Callable[[int], Awaitable[None]]] = {}
         self.unrestored: set[tuple[uuid.UUID, int]] = set()
-        self.restore = routes.no_restore()
+        self.restore = no_restore()
         self._restorer: Restorer | None = None
         self._service: BackupService | None = None
         self._loaded = asyncio.Event()
@@ -74,12 +74,16 @@ class BackupFeature(Feature):
         return {"backups": self._run()} if self._view.settings.object_store_url else {}
 
     def requests(self) -> Requests:
-        return {METHOD: lambda body: self.load().serve(body), RESTORE_METHOD: self._serve_restore}
+        return {METHOD: self._serve, RESTORE_METHOD: self._serve_restore}
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.backups import routes, store_routes
+
         return [*routes.routes(self), *store_routes.routes(self._view)]
 
     def metrics(self) -> Iterable[Metric]:
+        from quorate_broker.features.backups import metrics
+
         report = self.last.report() if self._joined else None
         return () if report is None else metrics.collect(report)
 
@@ -115,6 +119,10 @@ class BackupFeature(Feature):
             self._restorer = Restorer(resources, self.restore)
         return self._restorer
 
+    async def _serve(self, body: bytes) -> bytes:
+        await lazy_imports.prepare("features.backups.service.service")
+        return await self.load().serve(body)
+
     def _serve_restore(self, body: bytes) -> Answer:
         if self._restorer is None:
             message = "restore.store.url is not set: set it on all seeds"
@@ -122,7 +130,6 @@ class BackupFeature(Feature):
         return self._restorer.serve()
 
     async def _run(self) -> None:
-        await lazy_imports.prepare("features.backups.service.service")
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.last.run(), name="last backup")
             tasks.create_task(self._restore_topics(), name="topic restores")
@@ -132,4 +139,5 @@ class BackupFeature(Feature):
     async def _restore_topics(self) -> None:
         while True:
             await self.broker.parts.controller.changes.until(lambda: self.unrestored)
+            await lazy_imports.prepare("features.backups.service.service")
             await self.load().topic_builder.run()

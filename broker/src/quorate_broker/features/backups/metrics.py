@@ -3,18 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from prometheus_client.core import Metric
 
+from quorate_broker.features.backups.shapes import BackupReport
 from quorate_broker.interfaces.admin.metrics.metrics import gauge
-
-
-class BackupReport(NamedTuple):
-    """The cluster's newest complete backup. Without one, the time is 0 and the age is infinite."""
-
-    timestamp_seconds: float
-    age_seconds: float
 
 
 def collect(report: BackupReport) -> Iterator[Metric]:

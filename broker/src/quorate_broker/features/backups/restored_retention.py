@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.features.backups.routes import Expiring, RetentionHold
+from quorate_broker.features.backups.shapes import Expiring, RetentionHold
 from quorate_broker.interfaces.admin.shapes import format_time
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.settings.component_settings import topic_retention

@@ -6,143 +6,26 @@ Read next: `backups.service.service`.
 
 from __future__ import annotations
 
-from typing import Literal, Protocol, TypedDict
+from typing import Protocol
 
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
+from quorate_broker.features.backups.shapes import (
+    Backup,
+    DeletedBackup,
+    Restore,
+    RestoreStatus,
+    RetentionHold,
+    TopicRestore,
+)
 from quorate_broker.interfaces.admin.http import requests
 from quorate_broker.interfaces.admin.http.openapi import Endpoint, Query
 from quorate_broker.interfaces.kafka.topics import topic_names
+from quorate_broker.shared import lazy_imports
 
 MAX_REQUEST_ID = 64
 KEEP_UNKNOWN_MS = 7 * 86_400_000
-
-
-class _NewerFields(TypedDict, total=False):
-    """A backup that an older broker is taking lacks these fields."""
-
-    cluster_name: str
-    verified: bool
-    missing: str
-
-
-class Backup(_NewerFields):
-    """`cut_at` is the moment that the backup restores. `error` is the reason for a failure, or for
-    a delay of a running backup. `uploaded_bytes` excludes the records of earlier backups. An
-    incomplete backup counts as failed, but is in the store, and `missing` says what it lacks."""
-
-    name: str
-    state: Literal["running", "completed", "failed"]
-    error: str
-    cluster_id: str
-    started_at: str
-    cut_at: str | None
-    completed_at: str | None
-    topics: int
-    partitions: int
-    size_bytes: int
-    uploaded_bytes: int
-
-
-class DeletedBackup(TypedDict):
-    """The unknown objects belong to no backup, and are still kept."""
-
-    removed_objects: int
-    removed_bytes: int
-    warning: str
-    unknown_objects: int
-    unknown_bytes: int
-
-
-class Candidate(TypedDict):
-    backup: str
-    cluster_id: str
-    cluster_name: str
-    cut_at: str
-    topics: int
-    size_bytes: int
-
-
-class Difference(TypedDict):
-    """`kind` is the key of a kind of state in the reference "What a copy contains"."""
-
-    kind: str
-    text: str
-
-
-class Plan(TypedDict):
-    """How the new cluster differs from the old one, and what keeps the restore from going on."""
-
-    differences: list[Difference]
-    blockers: list[str]
-
-
-class Restore(TypedDict):
-    """The restore of one broker's replicas. While `error` is not empty, the broker keeps trying.
-    With a `reason`, an administrator has to choose one of the `candidates`."""
-
-    state: Literal["none", "preparing", "downloading", "waiting", "completed"]
-    backup: str
-    cut_at: str | None
-    total_bytes: int
-    restored_bytes: int
-    error: str
-    warning: str
-    reason: Literal["", "ambiguous", "stale"]
-    candidates: list[Candidate]
-    plan: Plan
-
-
-class Expiring(TypedDict):
-    topic: str
-    records: int
-    bytes: int
-
-
-class RetentionHold(TypedDict):
-    retention_held_until: str | None
-    expiring: list[Expiring]
-
-
-class RestoreStatus(Restore, RetentionHold):
-    """The restore of one broker's replicas. `expiring` is what retention will delete at the end of
-    its hold, in the partitions that this broker leads."""
-
-
-class _StartFields(TypedDict, total=False):
-    missing: str
-
-
-class TopicRestore(_StartFields):
-    """The restore of one topic. It is completed when all partitions have leaders. While `error` is
-    not empty, the brokers keep trying. The bytes are those of all replicas. The response that
-    starts the restore has `missing`, which says what an incomplete backup lacks of the topic."""
-
-    name: str
-    state: Literal["running", "completed"]
-    error: str
-    backup: str
-    cut_at: str
-    total_bytes: int
-    restored_bytes: int
-    retention_held_until: str
-    expiring_records: int
-
-
-def no_restore() -> Restore:
-    return Restore(
-        state="none",
-        backup="",
-        cut_at=None,
-        total_bytes=0,
-        restored_bytes=0,
-        error="",
-        warning="",
-        reason="",
-        candidates=[],
-        plan=Plan(differences=[], blockers=[]),
-    )
 
 
 class TopicRestores(Protocol):
@@ -183,19 +66,26 @@ class BackupAccess(Protocol):
 
 
 def routes(view: BackupAccess) -> list[Endpoint]:
+    async def load() -> Backups:
+        await lazy_imports.prepare("features.backups.service.service")
+        return view.require_backups()
+
     async def start_backup(request: Request) -> Backup:
         is_full = requests.flag(request, "full", False)
         verifies = requests.flag(request, "verify", False)
-        return await view.require_backups().start(request.path_params["name"], is_full, verifies)
+        backups = await load()
+        return await backups.start(request.path_params["name"], is_full, verifies)
 
     async def describe_backup(request: Request) -> Backup:
-        return await view.require_backups().describe(request.path_params["name"])
+        backups = await load()
+        return await backups.describe(request.path_params["name"])
 
     async def delete_backup(request: Request) -> DeletedBackup:
         keep_ms = requests.integer(request, "keep_unknown_ms", KEEP_UNKNOWN_MS)
         if keep_ms < 0:
             raise HTTPException(400, f"keep_unknown_ms must be at least 0, not {keep_ms}")
-        return await view.require_backups().delete(request.path_params["name"], keep_ms)
+        backups = await load()
+        return await backups.delete(request.path_params["name"], keep_ms)
 
     async def describe_restore(request: Request) -> RestoreStatus:
         return {**view.restore, **view.report_retention_hold()}
@@ -208,10 +98,12 @@ def routes(view: BackupAccess) -> list[Endpoint]:
             raise HTTPException(400, f"request_id must have at most {MAX_REQUEST_ID} characters")
         old_name = request.query_params.get("topic") or name
         backup = request.query_params.get("backup", "")
-        return await view.require_backups().topics.start(name, old_name, backup, request_id)
+        backups = await load()
+        return await backups.topics.start(name, old_name, backup, request_id)
 
     async def describe_topic_restore(request: Request) -> TopicRestore:
-        return await view.require_backups().topics.describe(request.path_params["name"])
+        backups = await load()
+        return await backups.topics.describe(request.path_params["name"])
 
     return [
         Endpoint(

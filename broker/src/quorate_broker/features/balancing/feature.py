@@ -5,16 +5,19 @@ from __future__ import annotations
 import dataclasses
 import functools
 from collections.abc import Iterable
-
-from prometheus_client.core import Metric
+from typing import TYPE_CHECKING
 
 from quorate_broker.core.metadata.next_steps import Finding
-from quorate_broker.features.balancing import findings, metrics, routes, summary
+from quorate_broker.features.balancing import findings, summary
 from quorate_broker.features.balancing.rules.status import BalancerStatus, ClusterTraffic
 from quorate_broker.features.balancing.service.balancer import METHOD, Balancer
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.interfaces.admin.view import Overview
 from quorate_broker.runtime.feature import Feature, Requests, Tasks
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 
 class BalancingFeature(Feature):
@@ -32,9 +35,13 @@ class BalancingFeature(Feature):
         return {METHOD: lambda body: self.balancer.serve(body)}
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.balancing import routes
+
         return routes.routes(self._view, self)
 
     def metrics(self) -> Iterable[Metric]:
+        from quorate_broker.features.balancing import metrics
+
         return metrics.collect(self.balancer.counters()) if self._joined else ()
 
     def amend(self, overview: Overview) -> Overview:

@@ -2,22 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from quorate_broker.features.balancing.rules.reports import Rate
+from quorate_broker.features.balancing.counters import BalancerCounters
 from quorate_broker.features.balancing.rules.status import Goal
-from quorate_broker.shared.data_classes import dataclass
-
-
-@dataclass(frozen=True, slots=True)
-class BalancerCounters:
-    topics: Sequence[tuple[str, int, int]]
-    """The name, the bytes in and the bytes out of each topic with traffic on this broker."""
-    busiest: Sequence[Rate]
-    moves: Mapping[Goal, int]
-    problems: Mapping[Goal, int]
 
 
 def collect(counters: BalancerCounters) -> Iterator[Metric]:

@@ -4,22 +4,23 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterable
-
-from prometheus_client.core import Metric
+from typing import TYPE_CHECKING
 
 from quorate_broker.features.consumer_lag import (
     group_explanation,
-    metrics,
     queue_states,
     record_sizes,
-    routes,
     unread_records,
 )
+from quorate_broker.features.consumer_lag.counters import ConsumerGroupCounters
 from quorate_broker.features.consumer_lag.lag_monitor import LagMonitor
-from quorate_broker.features.consumer_lag.metrics import ConsumerGroupCounters
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.interfaces.admin.view import GroupExplanation
 from quorate_broker.runtime.feature import Feature, Requests, Tasks
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 
 class ConsumerLagFeature(Feature):
@@ -46,9 +47,13 @@ class ConsumerLagFeature(Feature):
         }
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.consumer_lag import routes
+
         return routes.routes(self)
 
     def metrics(self) -> Iterable[Metric]:
+        from quorate_broker.features.consumer_lag import metrics
+
         return metrics.collect(self.counters()) if self._joined else ()
 
     def counters(self) -> ConsumerGroupCounters:

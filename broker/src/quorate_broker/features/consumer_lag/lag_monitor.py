@@ -19,7 +19,7 @@ from quorate_broker.core.groups.share import report
 from quorate_broker.core.groups.share.commands import ListShareGroups
 from quorate_broker.core.groups.share.report import Jobs
 from quorate_broker.features.consumer_lag import queue_states, trends, unread_records
-from quorate_broker.features.consumer_lag.metrics import GroupLag
+from quorate_broker.features.consumer_lag.counters import GroupLag
 from quorate_broker.features.consumer_lag.unread_records import Query, UnreadRecords
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.runtime.components import BrokerComponents

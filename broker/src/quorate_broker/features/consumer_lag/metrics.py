@@ -2,40 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from quorate_broker.core.groups.departures import Reason
 from quorate_broker.core.groups.share.report import Jobs
-from quorate_broker.shared.data_classes import dataclass
+from quorate_broker.features.consumer_lag.counters import ConsumerGroupCounters
 
 JOB_STATES = ("ready", "in_flight", "waiting", "awaiting_letter", "dead")
-
-
-@dataclass(frozen=True, slots=True)
-class GroupLag:
-    """The lag of a consumer group."""
-
-    group_id: str
-    total: int
-    """The number of unread records in all partitions."""
-    largest: int
-    """The largest number of unread records in one partition."""
-    first_unread_ms: int
-    """The timestamp of the oldest unread record, or -1 if there is none."""
-    jobs: Jobs | None = None
-    """Only a share group has these counts."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConsumerGroupCounters:
-    """Counters of the consumer groups that this broker coordinates."""
-
-    now_ms: int
-    lags: Sequence[GroupLag]
-    """The lag of a limited number of groups, starting with the group that lags most."""
-    rebalances: Mapping[Reason, int]
 
 
 def collect(counters: ConsumerGroupCounters) -> Iterator[Metric]:

@@ -11,3 +11,6 @@
 
 A broker imports only `entry` and `history` until somebody opens the page.
 """
+
+PEER_METHOD = "dashboard"
+"""The name of the inter-broker request that carries the messages of the module `questions`."""

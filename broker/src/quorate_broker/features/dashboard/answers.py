@@ -18,9 +18,8 @@ from quorate_broker.core.groups.commands import ListGroups
 from quorate_broker.core.groups.group_report import ListPositions
 from quorate_broker.core.groups.share import summary
 from quorate_broker.core.groups.share.commands import FetchShareOffsets
-from quorate_broker.features.dashboard import questions
+from quorate_broker.features.dashboard import PEER_METHOD, questions
 from quorate_broker.features.dashboard.backend import Backend
-from quorate_broker.features.dashboard.entry import PEER_METHOD
 from quorate_broker.features.dashboard.questions import Group, Logs, Position, Question
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.net.clients import on_behalf

@@ -17,8 +17,6 @@ from quorate_broker.interfaces.web import other_sites
 from quorate_broker.shared import config, lazy_imports
 
 PREFIX = "/ui/"
-PEER_METHOD = "dashboard"
-"""The name of the inter-broker request that carries the messages of the module `questions`."""
 
 
 class Entry:

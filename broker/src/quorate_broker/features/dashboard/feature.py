@@ -5,20 +5,19 @@ from __future__ import annotations
 import functools
 from typing import TYPE_CHECKING
 
-from starlette.applications import Starlette
-from starlette.types import ASGIApp
-
-from quorate_broker.features.dashboard import history
-from quorate_broker.features.dashboard.entry import PEER_METHOD, Entry
+from quorate_broker.features.dashboard import PEER_METHOD, history
 from quorate_broker.features.dashboard.shown import ShownFeatures
-from quorate_broker.interfaces.web.authentication import SignIn
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.feature import Feature, JoinedBroker, Requests, Tasks
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
+    from starlette.applications import Starlette
+    from starlette.types import ASGIApp
+
     from quorate_broker.features.dashboard.survey import Survey
+    from quorate_broker.interfaces.web.authentication import SignIn
 
 
 class _Figures:
@@ -74,6 +73,8 @@ class DashboardFeature(Feature):
             await self._survey.backend.search_worker.close()
 
     def add_to(self, admin: Starlette, sign_in: SignIn) -> None:
+        from quorate_broker.features.dashboard.entry import Entry
+
         @functools.cache
         def load() -> ASGIApp:
             from quorate_broker.features.dashboard.app import Dashboard

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import functools
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
-from quorate_broker.features.erasure import routes
 from quorate_broker.features.erasure.jobs import Jobs
 from quorate_broker.features.erasure.shapes import (
     DISK_SEARCH_METHOD,
@@ -21,11 +21,13 @@ from quorate_broker.features.erasure.shapes import (
     StoreSurveyRequest,
     StoreSurveyResult,
 )
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.feature import Feature, Requests, Tasks
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
+
+if TYPE_CHECKING:
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 
 class ErasureFeature(Feature):
@@ -48,6 +50,8 @@ class ErasureFeature(Feature):
         return {DISK_SEARCH_METHOD: self._serve_disk_search}
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.erasure import routes
+
         return routes.routes(self)
 
     async def search(

@@ -6,21 +6,20 @@ import asyncio
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from prometheus_client.core import Metric
-
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.features.mirroring import metrics, routes
 from quorate_broker.features.mirroring.rules.shapes import MirrorStatus
 from quorate_broker.features.mirroring.service import METHOD
 from quorate_broker.features.registry.feature import RegistryFeature
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.feature import Feature, Requests, Tasks
 from quorate_broker.shared import lazy_imports
 
 if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
     from quorate_broker.features.mirroring.service.service import MirrorService
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 _SERVICE = "features.mirroring.service.service"
 
@@ -41,9 +40,13 @@ class MirrorFeature(Feature):
         return {METHOD: self._serve}
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.mirroring import routes
+
         return routes.routes(self._view, self.mirrors)
 
     def metrics(self) -> Iterable[Metric]:
+        from quorate_broker.features.mirroring import metrics
+
         if (service := self._service) is None:
             return ()
         progress = service.local.list_progress()

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import TYPE_CHECKING
 
 from quorate_broker.features.consumer_lag import topic_lag
-from quorate_broker.features.processors import routes
 from quorate_broker.interfaces.admin.flanking.flanking_registry import NodeReport, ProcessorReports
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.runtime.feature import Feature
+
+if TYPE_CHECKING:
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 
 class ProcessorFeature(Feature):
     """Implements `routes.Reports`."""
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.processors import routes
+
         return routes.routes(self)
 
     async def report_processors(self, report: NodeReport) -> None:

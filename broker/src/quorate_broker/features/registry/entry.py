@@ -9,21 +9,18 @@ from collections.abc import Callable
 from dataclasses import field
 from typing import TYPE_CHECKING
 
-from starlette.applications import Starlette
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
-from starlette.types import ASGIApp, Receive, Scope, Send
-
 from quorate_broker.core.security.principal import Client
-from quorate_broker.interfaces.web import authentication, paths
-from quorate_broker.interfaces.web.other_sites import RebindingGuard
-from quorate_broker.shared import config, lazy_imports
+from quorate_broker.shared import config
 from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
+    from starlette.applications import Starlette
+    from starlette.types import Scope
+
     from quorate_broker.features.registry.calls import Backend
     from quorate_broker.features.registry.client import RegistryClient
     from quorate_broker.features.registry.schemas.engine import SchemaEngine
+    from quorate_broker.interfaces.web import authentication
 
 
 @dataclass(slots=True)
@@ -89,26 +86,9 @@ class Loader:
 
     def build_app(self, sign_in: authentication.SignIn | None) -> Starlette:
         """Build the app of the registry's port."""
+        from quorate_broker.features.registry import port
 
-        @functools.cache
-        def load() -> ASGIApp:
-            from quorate_broker.features.registry.app import App
-
-            return App(self.backend)
-
-        async def serve(scope: Scope, receive: Receive, send: Send) -> None:
-            await lazy_imports.prepare("features.registry.service", "features.registry.app")
-            await load()(scope, receive, send)
-
-        ready = Route("/status/ready", JSONResponse({"status": "ready"}))
-        app = paths.build([ready], {}, authentication.middleware(sign_in, _refuse))
-        app.router.default = serve
-        app.add_middleware(RebindingGuard, self._settings, _refuse)
-        return app
+        return port.build(lambda: self.backend, self._settings, sign_in)
 
     async def close(self) -> None:
         await self._opened.aclose()
-
-
-def _refuse(status: int, message: str) -> Response:
-    return JSONResponse({"error_code": status, "message": message}, status)

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from prometheus_client.core import CounterMetricFamily, Metric
-
-from quorate_broker.features.registry.entry import Loader, Statistics
+from quorate_broker.features.registry.entry import Loader
 from quorate_broker.features.registry.topic import METHOD
-from quorate_broker.interfaces.admin.metrics.metrics import gauge
 from quorate_broker.runtime.feature import Feature, Requests
 from quorate_broker.runtime.http_ports import HttpPorts
+from quorate_broker.shared import lazy_imports
 
 if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+    from starlette.applications import Starlette
+
     from quorate_broker.features.registry.service import Service
     from quorate_broker.features.registry.topic.log_leader import LogLeader
 
@@ -40,16 +41,23 @@ class RegistryFeature(Feature):
     async def open_ports(self, ports: HttpPorts) -> None:
         settings = ports.parts.settings
         if settings.registry_enable:
-            app = self.loader.build_app(
-                ports.make_sign_in(settings.registry_authentication_required)
-            )
+            is_required = settings.registry_authentication_required
+            loader = self.loader
+
+            async def load() -> Starlette:
+                return await lazy_imports.call(
+                    lambda: loader.build_app(ports.make_sign_in(is_required))
+                )
+
             address = (settings.registry_host, settings.registry_port)
             tls = settings.registry_tls
-            await ports.serve("Schema registry", "schema_registry", app, address, tls)
+            await ports.serve("Schema registry", "schema_registry", load, address, tls)
 
     def metrics(self) -> Iterable[Metric]:
+        from quorate_broker.features.registry import metrics
+
         is_enabled = self._joined is not None and self.loader.is_enabled
-        return collect_metrics(self.loader.statistics) if is_enabled else ()
+        return metrics.collect(self.loader.statistics) if is_enabled else ()
 
     async def close(self) -> None:
         await self.loader.close()
@@ -70,16 +78,3 @@ class RegistryFeature(Feature):
             lambda: parts.settings,
         )
         return Service(ports, self.loader.statistics)
-
-
-def collect_metrics(found: Statistics) -> Iterator[Metric]:
-    requests = CounterMetricFamily(
-        "quorate_registry_requests", "Requests to the schema registry", labels=["status"]
-    )
-    for status, count in sorted(found.requests.items()):
-        requests.add_metric([str(status)], count)
-    yield requests
-    yield gauge("quorate_registry_subjects", "Subjects in the schema registry", found.subjects)
-    yield gauge("quorate_registry_schemas", "Schema ids in the schema registry", found.schemas)
-    doc = "Size of the schema registry, which registry.max.bytes limits"
-    yield gauge("quorate_registry_size_bytes", doc, found.size_bytes)

@@ -7,25 +7,23 @@ import uuid
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from prometheus_client.core import Metric
-
 from quorate_broker.core.log.remote_log import RemoteLog
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.topics import store_claim
 from quorate_broker.core.metadata.topics.store_claim import StoreState
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.features.tiering import metrics, routes
-from quorate_broker.features.tiering.metrics import TieredStorageReport
-from quorate_broker.features.tiering.routes import StoreStatus, Usage
 from quorate_broker.features.tiering.service import usage
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
+from quorate_broker.features.tiering.shapes import StoreStatus, TieredStorageReport, Usage
 from quorate_broker.runtime.feature import Feature, JoinedBroker, Requests, Tasks
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
     from quorate_broker.features.tiering.reading.remote_partition import RemotePartition
     from quorate_broker.features.tiering.service.ownership import StoreOwner
     from quorate_broker.features.tiering.service.services import Services
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 log = logging.getLogger("quorate_broker.node.tiering")
 
@@ -52,9 +50,13 @@ class TieringFeature(Feature):
         return {usage.METHOD: lambda body: usage.serve(self.broker.parts, body)}
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.tiering import routes
+
         return routes.routes(self._view, self)
 
     def metrics(self) -> Iterable[Metric]:
+        from quorate_broker.features.tiering import metrics
+
         report = self.report()
         return () if report is None else metrics.collect(report)
 

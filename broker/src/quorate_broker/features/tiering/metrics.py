@@ -2,31 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
+from quorate_broker.features.tiering.shapes import TieredStorageReport
 from quorate_broker.interfaces.admin.metrics.metrics import counter, gauge
-from quorate_broker.shared.data_classes import dataclass
-
-
-@dataclass(frozen=True, slots=True)
-class TieredStorageReport:
-    """Counters of tiered storage. The sizes cover the partitions that this broker leads."""
-
-    is_failing: bool
-    remote_bytes: Mapping[str, int]
-    """The size of the records in the object store, by topic."""
-    pending_bytes: int
-    uploaded_bytes: int
-    uploaded_objects: int
-    read_bytes: int
-    read_requests: int
-    cached_bytes: int
-    deleted_objects: int
-    errors: Mapping[str, int]
-    """The number of failures, by operation."""
-    unknown_objects: int = 0
 
 
 def collect(report: TieredStorageReport) -> Iterator[Metric]:

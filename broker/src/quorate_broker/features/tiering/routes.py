@@ -8,7 +8,7 @@ Read next: `tiering.service.usage`.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Protocol, TypedDict
+from typing import Protocol
 
 import msgspec
 from starlette.exceptions import HTTPException
@@ -16,29 +16,10 @@ from starlette.requests import Request
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.topics import tiered_topics
+from quorate_broker.features.tiering.shapes import StoreStatus, TieredPartition, TierSizes, Usage
 from quorate_broker.interfaces.admin.context import AdminView
 from quorate_broker.interfaces.admin.http import requests
 from quorate_broker.interfaces.admin.http.openapi import Endpoint
-
-
-class TierSizes(TypedDict):
-    """Sizes of one replica. `pending_bytes` are closed segments that wait for their upload."""
-
-    local_bytes: int
-    remote_bytes: int
-    pending_bytes: int
-    objects: int
-
-
-class TieredPartition(TierSizes):
-    """The store has the offsets from `start_offset` up to, but excluding, `remote_end_offset`. The
-    disks have those from `local_start_offset` on."""
-
-    partition: int
-    start_offset: int
-    local_start_offset: int
-    remote_end_offset: int
-    end_offset: int
 
 
 class TieredTopic(TierSizes):
@@ -52,25 +33,10 @@ class TieredTopicDetails(TieredTopic):
     partitions: list[TieredPartition]
 
 
-class StoreStatus(TypedDict):
-    """One broker's view. `state` is `owner`, `not_owner`, `wrong_store`, `unverified` or
-    `not_configured`. `unknown_objects` counts the objects that this broker has found."""
-
-    state: str
-    message: str
-    store_id: str
-    holds_records: bool
-    unknown_objects: int
-
-
 class TakeOwnership(msgspec.Struct, forbid_unknown_fields=True):
     """`force` accepts a store that lacks the cluster's marker or its newest objects."""
 
     force: bool = False
-
-
-Usage = Mapping[str, Mapping[int, TieredPartition]]
-"""The leaders' reports by topic and partition."""
 
 
 class Tiering(Protocol):

@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 import msgspec
-from prometheus_client.core import Metric
 
 from quorate_broker.core.metadata.conditions import Trouble
 from quorate_broker.core.metadata.image import Topic
@@ -17,10 +16,8 @@ from quorate_broker.core.metadata.topics.schema_rules import SchemaRules
 from quorate_broker.core.partition.admission import Admitted
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
 from quorate_broker.features.registry.feature import RegistryFeature
-from quorate_broker.features.validation import flaws, routes
+from quorate_broker.features.validation import flaws
 from quorate_broker.features.validation.flaws import Example
-from quorate_broker.features.validation.routes import Gathered
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.interfaces.kafka.produce.record_check import Delivery, Objection
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime import refusals
@@ -31,9 +28,12 @@ from quorate_broker.shared import lazy_imports, native
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
+    from prometheus_client.core import Metric
     from quorate_native import SchemaCheck
 
+    from quorate_broker.features.validation.routes import Gathered
     from quorate_broker.features.validation.service import Service
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 METHOD = "schema-refusals"
 TIMEOUT_MS = 2_000
@@ -68,6 +68,8 @@ class ValidationFeature(Feature):
         return {METHOD: self._serve}
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.validation import routes
+
         return routes.routes(self)
 
     def metrics(self) -> Iterable[Metric]:

@@ -8,9 +8,7 @@ the data, and `app`, which collects the routes.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from typing import Protocol, TypeVar
-
-from prometheus_client.core import Metric
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from quorate_broker.core.metadata.commands import Command, Reassignment, UserChange, UserResult
 from quorate_broker.core.metadata.image import Image
@@ -21,7 +19,6 @@ from quorate_broker.core.security.authorizer import Policy
 from quorate_broker.core.security.principal import Client
 from quorate_broker.core.security.verifiers import ScramMechanism, Verifier
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.interfaces.admin.http.responses import (
     ControllerStatus,
     OpenTransaction,
@@ -40,6 +37,11 @@ from quorate_broker.interfaces.admin.view import (
 )
 from quorate_broker.shared.config import Settings
 from quorate_broker.shared.errors import KafkaError
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 R = TypeVar("R")
 

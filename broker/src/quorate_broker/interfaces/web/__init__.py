@@ -5,3 +5,6 @@
 `other_sites` protects the ports from other web sites in a browser.
 `admin_client` is the client of the Admin API.
 """
+
+BACKLOG = 512
+"""The connections that may wait for an HTTP port to accept them."""

@@ -21,6 +21,7 @@ from starlette.responses import PlainTextResponse
 from starlette.types import Message, Receive, Scope, Send
 
 from quorate_broker.core.security import oauth
+from quorate_broker.interfaces.web import BACKLOG
 from quorate_broker.interfaces.web.http_connection import HttpConnection
 from quorate_broker.shared import waiting
 from quorate_broker.shared.tcp import listening
@@ -32,7 +33,6 @@ MAX_HEAD_BYTES = oauth.MAX_TOKEN + 16 * 1024
 """A request's line and headers have room for the longest token."""
 KEEP_ALIVE_SECONDS = 60
 FINISH_SECONDS = 5
-BACKLOG = 512
 CHECK_SECONDS = 1.0
 
 
@@ -106,6 +106,10 @@ class HttpServer:
         """Bind the port. Raises OSError."""
         self._sockets = listening.bind(self._host, self._port, BACKLOG)
 
+    def adopt(self, sockets: list[socket.socket]) -> None:
+        """Use sockets that are already bound, instead of calling `bind`."""
+        self._sockets = sockets
+
     async def serve(self) -> None:
         """Handle requests until `close`."""
         assert self._sockets, "bind() must be called before serve()"
@@ -140,7 +144,7 @@ async def serving(
     server = HttpServer(app, host, port, tls)
     server.bind()
     try:
-        async with task_group() as group:
+        async with waiting.task_group() as group:
             group.create_task(server.serve(), name=f"http {server.port}")
             try:
                 yield server
@@ -148,18 +152,6 @@ async def serving(
                 server.close()
     finally:
         server.release()
-
-
-@contextlib.asynccontextmanager
-async def task_group() -> AsyncIterator[asyncio.TaskGroup]:
-    """A task group that raises a single failure directly, not wrapped in an exception group."""
-    try:
-        async with asyncio.TaskGroup() as group:
-            yield group
-    except BaseExceptionGroup as failures:
-        if len(failures.exceptions) == 1:
-            raise failures.exceptions[0] from None
-        raise
 
 
 class _Server(uvicorn.Server):

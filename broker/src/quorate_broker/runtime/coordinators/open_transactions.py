@@ -19,8 +19,12 @@ from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.transactions import commands, states
 from quorate_broker.core.transactions.records import TOPIC
 from quorate_broker.core.transactions.transaction import Transaction
-from quorate_broker.interfaces.admin.http.responses import OpenTransaction, PartitionTransaction
-from quorate_broker.interfaces.admin.topics.transactions import MAX_PARTITIONS, MAX_TRANSACTIONS
+from quorate_broker.interfaces.admin.http.responses import (
+    MAX_PARTITIONS,
+    MAX_TRANSACTIONS,
+    OpenTransaction,
+    PartitionTransaction,
+)
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.interfaces.net.peers.peers import PeerLost

@@ -6,10 +6,12 @@
 from __future__ import annotations
 
 from dataclasses import field
-
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from typing import TYPE_CHECKING
 
 from quorate_broker.shared.data_classes import dataclass
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
 
 
 @dataclass(slots=True)
@@ -26,6 +28,8 @@ class CompactionReport:
     """By Raft group: all records that were written before this time are compacted here."""
 
     def list_metrics(self) -> list[Metric]:
+        from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+
         counters = (
             ("runs", "Compactions that have finished", self.compactions),
             ("failures", "Compactions that an error or a lack of space has ended", self.failures),

@@ -243,6 +243,8 @@ class TlsServer:
 
     def open(self) -> None:
         """Watch the certificate files for changes until `close` is called."""
+        if self._timer is not None:
+            self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(CHECK_INTERVAL_S, self._check_files)
 
     def close(self) -> None:

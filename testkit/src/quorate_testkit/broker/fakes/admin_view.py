@@ -27,7 +27,8 @@ from quorate_broker.core.metadata.next_steps import Finding
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.features.backups import routes as backup_routes
 from quorate_broker.features.backups import store_routes
-from quorate_broker.features.backups.routes import Backups, RetentionHold, no_restore
+from quorate_broker.features.backups.routes import Backups
+from quorate_broker.features.backups.shapes import RetentionHold, no_restore
 from quorate_broker.features.balancing import routes as balancing_routes
 from quorate_broker.features.balancing.rules import factors
 from quorate_broker.features.balancing.rules.status import BalancerStatus, ClusterTraffic
@@ -38,7 +39,7 @@ from quorate_broker.features.mirroring import routes as mirror_routes
 from quorate_broker.features.mirroring.routes import Mirrors
 from quorate_broker.features.processors import routes as processor_routes
 from quorate_broker.features.tiering import routes as tiering_routes
-from quorate_broker.features.tiering.routes import StoreStatus, Usage
+from quorate_broker.features.tiering.shapes import StoreStatus, Usage
 from quorate_broker.features.validation import routes as validation_routes
 from quorate_broker.interfaces.admin import app
 from quorate_broker.interfaces.admin.findings import rules

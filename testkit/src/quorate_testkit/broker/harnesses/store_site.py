@@ -13,9 +13,10 @@ import pytest
 
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.wire.messages import delete_records
-from quorate_broker.features.backups.routes import Backup, Backups, TopicRestore
+from quorate_broker.features.backups.routes import Backups
 from quorate_broker.features.backups.rules import cut, extents
 from quorate_broker.features.backups.service.attempt import Attempt
+from quorate_broker.features.backups.shapes import Backup, TopicRestore
 from quorate_broker.node.broker import Broker
 from quorate_broker.shared.object_store.retrying import RetryingStore
 from quorate_testkit import waiting

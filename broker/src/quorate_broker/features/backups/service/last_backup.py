@@ -10,7 +10,7 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING
 
-from quorate_broker.features.backups.metrics import BackupReport
+from quorate_broker.features.backups.shapes import BackupReport
 from quorate_broker.runtime.resources import BrokerResources
 
 if TYPE_CHECKING:

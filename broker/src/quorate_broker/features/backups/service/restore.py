@@ -28,7 +28,6 @@ from quorate_broker.core.metadata import records, snapshot
 from quorate_broker.core.metadata.membership.genesis import Genesis, RestorePlan, TieredTail, Wait
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.raft.messages import HardState
-from quorate_broker.features.backups.routes import Candidate, Restore
 from quorate_broker.features.backups.rules import (
     choice,
     formats,
@@ -52,6 +51,7 @@ from quorate_broker.features.backups.service.replica_restore import (
     ReplicaRestorer,
 )
 from quorate_broker.features.backups.service.restore_plan import FounderStatus
+from quorate_broker.features.backups.shapes import Candidate, Restore
 from quorate_broker.features.backups.store import leases, reading, tiered_objects
 from quorate_broker.interfaces.admin.shapes import format_time
 from quorate_broker.interfaces.net.peers.peers import PeerLost

@@ -12,7 +12,6 @@ import logging
 import msgspec
 
 from quorate_broker.core.metadata.topics.store_claim import StoreState
-from quorate_broker.features.backups.routes import Backup, DeletedBackup
 from quorate_broker.features.backups.rules import formats
 from quorate_broker.features.backups.rules.formats import BackupError, Manifest
 from quorate_broker.features.backups.service import METHOD, messages
@@ -22,6 +21,7 @@ from quorate_broker.features.backups.service.run import BackupRun, Options
 from quorate_broker.features.backups.service.topic_builder import TopicBuilder
 from quorate_broker.features.backups.service.topic_restore import TopicRestores
 from quorate_broker.features.backups.service.uploader import Uploader
+from quorate_broker.features.backups.shapes import Backup, DeletedBackup
 from quorate_broker.features.backups.store import catalog, leases, reading
 from quorate_broker.interfaces.admin.shapes import format_time
 from quorate_broker.interfaces.kafka.error_messages import message_of

@@ -20,13 +20,13 @@ from quorate_broker.core.metadata.topics import tiered_topics
 from quorate_broker.core.metadata.topics.topics import eligible_brokers
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.transactions.records import TOPIC as TRANSACTIONS_TOPIC
-from quorate_broker.features.backups.routes import TopicRestore
 from quorate_broker.features.backups.rules import incomplete, restored_metadata, restored_settings
 from quorate_broker.features.backups.rules.cut import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorate_broker.features.backups.rules.formats import NAME, BackupError, Contents, Manifest
 from quorate_broker.features.backups.rules.restored_space import InStore, Placed
 from quorate_broker.features.backups.service import ancestry, messages, restore_plan
 from quorate_broker.features.backups.service.attempt import Send
+from quorate_broker.features.backups.shapes import TopicRestore
 from quorate_broker.features.backups.store import reading
 from quorate_broker.interfaces.admin.shapes import format_time
 from quorate_broker.runtime.components import BrokerComponents

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.topics.topics import moving_partitions
-from quorate_broker.features.balancing.metrics import BalancerCounters
+from quorate_broker.features.balancing.counters import BalancerCounters
 from quorate_broker.features.balancing.rules import factors, reports
 from quorate_broker.features.balancing.rules.absences import Absences
 from quorate_broker.features.balancing.rules.history import History

@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from quorate_broker.features.proxy.consumers.forwarding import Cluster
     from quorate_broker.features.proxy.consumers.service import Consumers
 
-PEER_METHOD = "proxy-consumer"
 _INSTANCE = "/consumers/{group}/instances/{name}"
 _ROUTES = {
     "create": ("POST", "/consumers/{group}"),

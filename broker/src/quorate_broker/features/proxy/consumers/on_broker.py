@@ -15,7 +15,7 @@ from starlette.types import Scope
 
 from quorate_broker.core.security.principal import ANONYMOUS
 from quorate_broker.core.security.sasl import AuthenticationFailed
-from quorate_broker.features.proxy.consumers import entry, owners
+from quorate_broker.features.proxy.consumers import PEER_METHOD, owners
 from quorate_broker.features.proxy.consumers.calls import Call, Reply
 from quorate_broker.features.proxy.consumers.forwarding import ABSENT, Unreachable, timeout_s
 from quorate_broker.features.proxy.consumers.service import Consumers
@@ -90,7 +90,7 @@ class LocalCluster:
         self._in_flight[node_id] += slots
         try:
             peers = self._parts.peers
-            answer = await peers.request(node_id, entry.PEER_METHOD, body, (), timeout_ms)
+            answer = await peers.request(node_id, PEER_METHOD, body, (), timeout_ms)
         except PeerLost as error:
             raise Unreachable(node_id, str(error)) from None
         except KafkaError as error:

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from quorate_broker.features.proxy.reading.pages import Page
-from quorate_broker.interfaces.web.serve import task_group
+from quorate_broker.shared.waiting import task_group
 
 CHUNK_BYTES = 64 << 10
 HEADERS = {

@@ -10,11 +10,11 @@ import asyncio
 from collections.abc import Callable
 
 from quorate_broker.core.metadata.topics.tiered_topics import is_tiered
-from quorate_broker.features.tiering.metrics import TieredStorageReport
 from quorate_broker.features.tiering.reading.reader import RemoteReader
 from quorate_broker.features.tiering.service import usage
 from quorate_broker.features.tiering.service.cleaner import StoreCleaner
 from quorate_broker.features.tiering.service.service import TieredStorage
+from quorate_broker.features.tiering.shapes import TieredStorageReport
 from quorate_broker.runtime.components import BrokerComponents
 
 INTERVAL_S = 2.0

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.features.tiering.routes import TieredPartition, Usage
+from quorate_broker.features.tiering.shapes import TieredPartition, Usage
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.shared.errors import KafkaError

@@ -338,3 +338,11 @@ class PartitionTransaction(TypedDict):
 
 class PartitionTransactions(TypedDict):
     active_transactions: list[PartitionTransaction]
+
+
+MAX_TRANSACTIONS = 1_000
+"""The maximum number of transactions in a response. The oldest transactions are listed."""
+
+
+MAX_PARTITIONS = 32
+"""The maximum number of partitions that are listed for one transaction."""

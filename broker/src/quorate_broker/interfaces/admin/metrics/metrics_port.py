@@ -27,14 +27,20 @@ def build(admin: Starlette) -> Starlette:
     return paths.build(pages, ERROR_HANDLERS)
 
 
+def build_guarded(admin: Starlette, settings: Callable[[], config.Settings]) -> Starlette:
+    """Like `build`, but the app refuses the requests of other sites' pages."""
+    pages = build(admin)
+    pages.add_middleware(RebindingGuard, settings, error_response)
+    return pages
+
+
 async def open_if_wanted(
     stack: contextlib.AsyncExitStack, admin: Starlette, settings: Callable[[], config.Settings]
 ) -> None:
     """Serve the metrics port, if it is configured, until `stack` is closed. Raises OSError if the
     port cannot be bound."""
     if settings().metrics_port:
-        pages = build(admin)
-        pages.add_middleware(RebindingGuard, settings, error_response)
+        pages = build_guarded(admin, settings)
         await stack.enter_async_context(
             serve.serving(pages, settings().metrics_host, settings().metrics_port)
         )

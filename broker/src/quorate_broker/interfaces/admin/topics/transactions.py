@@ -16,11 +16,6 @@ from quorate_broker.interfaces.admin.http.responses import (
     PartitionTransactions,
 )
 
-MAX_TRANSACTIONS = 1_000
-"""The maximum number of transactions in a response. The oldest transactions are listed."""
-MAX_PARTITIONS = 32
-"""The maximum number of partitions that are listed for one transaction."""
-
 
 def routes(view: AdminView) -> list[Endpoint]:
     async def of_cluster(request: Request) -> list[OpenTransaction]:
