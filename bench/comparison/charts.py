@@ -46,6 +46,7 @@ def charts(found: Results) -> list[Chart]:
         Chart("latency", f"Latency at {rate} records/s", "ms", _rows(found, _latency)),
         Chart("memory", "Memory usage of all brokers", "MB", _rows(found, _memory)),
         Chart("start", "Time from startup to the first acknowledgement", "s", _rows(found, _start)),
+        Chart("start-cpu", "CPU time of a start", "s", _rows(found, _start_cpu)),
         Chart(
             "failover", "Time without acknowledgements during a failover", "s", _rows(found, _gap)
         ),
@@ -106,7 +107,20 @@ _cpu, _rate = _select(cases.PRODUCE, "cpu_s_per_gb"), _select(cases.PRODUCE, "mb
 _synced = _select(cases.PRODUCE, "synced_mb_per_s")
 _cached = _select(cases.PRODUCE, "cached_mb_per_s")
 _read_cpu, _read_rate = _select(cases.FETCH, "cpu_s_per_gb"), _select(cases.FETCH, "mb_per_s")
-_start, _gap = _select(cases.START, "seconds"), _select(cases.FAILOVER, "seconds")
+_gap = _select(cases.FAILOVER, "seconds")
+
+
+def _select_start(value: str) -> Select:
+    """Selects a figure of `quorate-broker run` or Kafka, and the same figure of `dev`."""
+
+    def select(case: Case) -> Mapping[str, str]:
+        label = ", ".join(_conditions(case))
+        return {label: value, f"{label}, dev": f"dev_{value}"} if case.kind == cases.START else {}
+
+    return select
+
+
+_start, _start_cpu = _select_start("seconds"), _select_start("cpu_s")
 
 
 def _calm(percentile: str) -> Select:

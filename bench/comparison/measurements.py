@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import itertools
 import os
-import socket
 import time
 from collections.abc import Mapping
 from typing import Any
-
-import confluent_kafka
 
 from comparison import cases, disk_probe, systems
 from comparison.cases import PARTITIONS, RECORD_BYTES, Case, Scope
@@ -30,48 +27,6 @@ WARM_UP_BATCH = 16 << 10
 READ_BATCH = 128 << 10
 PATIENCE_S = 120
 PERCENTILES = {"p50_ms": 0.5, "p99_ms": 0.99, "p99.9_ms": 0.999}
-
-
-def start(system: System, idle_s: int) -> dict[str, float]:
-    """Measures the time from starting the brokers on empty disks to the first acknowledged record.
-    Also measures their memory a few seconds later."""
-    began_s = time.perf_counter()
-    system.start()
-    eventually(lambda: _accepts_connections(system), "a broker that listens", PATIENCE_S)
-    acknowledged: list[float] = []
-    producers: list[confluent_kafka.Producer] = []
-
-    def delivered(error: object, _message: object) -> None:
-        if error is None:
-            acknowledged.append(time.perf_counter() - began_s)
-
-    def is_acknowledged() -> bool:
-        """Sends a record, and returns whether any record has been acknowledged.
-
-        Each call uses a new producer, because a producer that finds no leader waits for a second.
-        """
-        producers.append(
-            confluent_kafka.Producer({"bootstrap.servers": system.bootstrap, "log_level": 0})
-        )
-        producers[-1].produce("first", b"1", on_delivery=delivered)
-        for producer in producers:
-            producer.poll(0.1 / len(producers))
-        return bool(acknowledged)
-
-    eventually(is_acknowledged, "the first record acknowledged", PATIENCE_S)
-    for producer in producers:
-        producer.flush(PATIENCE_S)
-    time.sleep(idle_s)
-    return {"seconds": min(acknowledged), "memory_mb": systems.resident_mb(system)}
-
-
-def _accepts_connections(system: System) -> bool:
-    host, _, port = system.bootstrap.split(",")[0].rpartition(":")
-    try:
-        socket.create_connection((host, int(port)), 1).close()
-    except OSError:
-        return False
-    return True
 
 
 class Running:

@@ -84,6 +84,7 @@ NOTES = {
     " stall counts for every record that it delays.",
     "start": "The brokers start with empty disks. The disks of Apache Kafka are formatted before"
     " the measurement begins.",
+    "start-cpu": "It covers all processes, until one second after the first acknowledgement.",
     "failover": "The leader of a partition is killed with SIGKILL while a producer writes at a"
     " steady rate. The brokers and the client (librdkafka) use their default settings.",
 }

@@ -8,7 +8,7 @@ import pathlib
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
 
-from comparison import cases, measurements, results
+from comparison import cases, measurements, results, starts
 from comparison.cases import Case
 from comparison.everyday import loads
 from comparison.everyday.load_harness import LoadHarness
@@ -44,7 +44,7 @@ class Run:
             asked = cases.cases(self._scope, brokers)
             for turn in self._missing([case for case in asked if case.kind == cases.START]):
                 with self._created(turn[2], brokers) as system:
-                    self._keep(turn, measurements.start(system, self._scope.idle_s))
+                    self._keep(turn, starts.measure(system, self._scope.idle_s))
             # Failovers run last, because the restarted broker is no longer warmed up.
             last = [case for case in asked if case.kind == cases.FAILOVER]
             others = [case for case in asked if case.kind not in (cases.START, cases.FAILOVER)]

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import pathlib
 import shutil
-from collections.abc import Mapping, Sequence
+import subprocess
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Protocol
 
 from quorate_testbed import paths
@@ -78,6 +80,7 @@ class Quorate:
         if source is None:  # another version may not have this setting
             settings.append("topic.delete.retention.ms=0")
         self._folder = folder
+        self._more_settings = more_settings
         self._cluster = processes.Cluster(folder, brokers, settings=settings)
         # Always set the source path. The Python environment may be shared with other checkouts, and
         # could import their code.
@@ -136,6 +139,26 @@ class Quorate:
 
     def start(self, *node_ids: int) -> None:
         self._cluster.start(*node_ids)
+
+    @contextlib.contextmanager
+    def running_dev(self) -> Iterator[int]:
+        """Runs `quorate-broker dev` of this version on the ports of the stopped brokers, and yields
+        its process id."""
+        first = self._cluster.nodes[1]
+        names = ("port", "admin-port", "proxy-port", "rpc-port", "registry-port")
+        command = [
+            *(processes.broker_python(), "-m", "quorate_broker", "dev"),
+            *(f"--nodes={len(self._cluster.nodes)}", f"--data={self._folder / 'dev'}"),
+            *(f"--{name}={first.ports[name]}" for name in names),
+            *(f"--set={setting}" for setting in self._more_settings),
+        ]
+        variables = processes.make_environment(self._cluster.sources[1], with_testkit=False)
+        nowhere = subprocess.DEVNULL
+        with subprocess.Popen(command, env=variables, stdout=nowhere, stderr=nowhere) as dev:
+            try:
+                yield dev.pid
+            finally:
+                dev.terminate()
 
     def kill(self, node_id: int) -> None:
         self._cluster.kill(node_id)

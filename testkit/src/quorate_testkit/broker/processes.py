@@ -129,7 +129,7 @@ class Cluster(AdminApi):
                 [broker_python(), "-m", *entry, *options],
                 stdout=log,
                 stderr=log,
-                env=_environment(source, with_testkit=bool(switches)) | variables,
+                env=make_environment(source, with_testkit=bool(switches)) | variables,
             )
 
     def wait_ready(self, *node_ids: int) -> None:
@@ -264,7 +264,7 @@ def options_on_free_ports(nodes: int, flanking: int) -> plan.Options:
         return options
 
 
-def _environment(source: pathlib.Path | None, *, with_testkit: bool) -> dict[str, str]:
+def make_environment(source: pathlib.Path | None, *, with_testkit: bool) -> dict[str, str]:
     """Returns a node's environment. `source` is another version's package folder, if any."""
     kept = {key: value for key, value in os.environ.items() if not key.startswith("QUORATE_")}
     path = [source] * (source is not None) + [repository.TESTKIT] * with_testkit
