@@ -43,8 +43,13 @@ for one in importlib.metadata.distributions():
     print(f"{one.name}=={one.version}")
 """
 LIST_UNCOMPILED = """
-import os, sys
+import importlib.util, os, pathlib, sys
 import quorate_{name}.__main__, asyncio, ssl
+for package in ("quorate_{name}", "starlette", "uvicorn", "prometheus_client"):
+    spec = importlib.util.find_spec(package)
+    for source in pathlib.Path(spec.origin).parent.rglob("*.py") if spec else ():
+        if not os.path.exists(importlib.util.cache_from_source(source)):
+            print(source)
 for module in list(sys.modules.values()):
     cached = getattr(getattr(module, "__spec__", None), "cached", None)
     if cached and not os.path.exists(cached):

@@ -211,9 +211,6 @@ def dev(chosen: argparse.Namespace) -> NoReturn:
     def run_node(node: development.plan.Node, startup: Startup) -> int:
         return _run_node(node.config_file, overrides, startup)
 
-    if options.nodes > 1 and development.forking.is_possible():
-        with garbage_collector.importing():
-            import quorate_broker.node  # noqa: F401 - once, for all brokers
     try:
         sys.exit(development.main(options, run_node))
     except config.ConfigError as error:

@@ -100,7 +100,14 @@ def _redirect(log: str) -> None:
     os.close(output)
 
 
+def _import_http_ports() -> None:
+    """Tests ask each broker's Admin API, which every fork would otherwise import for itself."""
+    import quorate_broker.interfaces.admin.app
+    import quorate_broker.interfaces.web.serve  # noqa: F401
+
+
 def main() -> None:
+    _import_http_ports()
     gc.freeze()  # keep the garbage collector from copying memory pages that the forks share
     server = ForkServer()
     try:

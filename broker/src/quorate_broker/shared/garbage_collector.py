@@ -41,9 +41,10 @@ SCARCE_SHARE = 0.9
 def importing() -> Iterator[None]:
     """Makes later collections skip the modules that the block imports.
 
-    The imports create a megabyte of reference cycles, so the collector keeps running meanwhile.
+    No collection runs meanwhile. That saves a twentieth of the time, and leaves a megabyte of
+    reference cycles behind.
     """
-    gc.set_threshold(THRESHOLDS[0], 100)
+    gc.set_threshold(0)
     yield
     gc.freeze()
     gc.set_threshold(*THRESHOLDS)

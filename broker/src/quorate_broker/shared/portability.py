@@ -407,6 +407,14 @@ def die_with(parent: int) -> Callable[[], None]:
     return arm
 
 
+def writes_to(pid: int, path: Path) -> bool:
+    """Whether that file is the standard output of a process. Only Linux can tell."""
+    try:
+        return path.samefile(_PROC / str(pid) / "fd" / "1")
+    except OSError:
+        return False
+
+
 def list_descriptors() -> list[int]:
     """Return the open file descriptors of this process. Raises OSError."""
     return [int(name) for name in os.listdir("/dev/fd")]

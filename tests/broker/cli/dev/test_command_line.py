@@ -34,7 +34,7 @@ def test_an_invalid_argument_has_a_message(
 
 def options_of_dev(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> dev.Options:
     started: list[dev.Options] = []
-    monkeypatch.setattr(dev, "main", started.append)
+    monkeypatch.setattr(dev, "main", lambda options, _: started.append(options))
     with pytest.raises(SystemExit):
         main(["dev", "--internal-host=shop", *arguments])
     return started[0]
@@ -66,7 +66,7 @@ def test_dev_names_the_user_that_cannot_write_its_data(
         raise OSError(number, os.strerror(number))
 
     monkeypatch.setattr(dev.directory, "lock", refuse)
-    assert dev.main(dev.Options(data=pathlib.Path("/volume")), None) == 1
+    assert dev.main(dev.Options(nodes=1, data=pathlib.Path("/volume")), None) == 1
     assert f"let user {os.getuid()} write to /volume" in capsys.readouterr().err
 
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from quorate_broker.shared import portability
 from quorate_testkit.broker.processes import broker_python
 
 pytestmark = pytest.mark.process
@@ -111,16 +112,19 @@ def test_each_run_starts_new_logs_and_keeps_the_previous_ones(start: Any) -> Non
     assert before not in log.read_text()
 
 
+@pytest.mark.parametrize("is_forked", [False, True] if portability.CAN_FORK else [False])
 def test_a_node_that_a_killed_dev_left_behind_is_ended_by_the_next_one(
-    start: Any, is_alive: Callable[[int], bool], eventually: Eventually
+    start: Any, is_alive: Callable[[int], bool], eventually: Eventually, is_forked: bool
 ) -> None:
     """The kernel ends it on Linux; here it is started so that nothing does."""
     first = start(nodes=1)
     first.wait_ready()
     first.stop(signal.SIGTERM)
     node = first.data / "node-1"
-    command = [broker_python(), "-m", "quorate_broker", "run", "--config", f"{node}/quorate.toml"]
-    orphan = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+    config = "quorate.toml" if is_forked else f"{node}/quorate.toml"  # a fork's command lacks it
+    command = [broker_python(), "-m", "quorate_broker", "run", "--config", config]
+    with open(node / "log" if is_forked else os.devnull, "ab") as log:
+        orphan = subprocess.Popen(command, cwd=node, stdout=log, stderr=log)
     try:
         (node / "pid").write_text(f"{orphan.pid}\n")
         eventually(lambda: first.get(1, "/v1/status/ready") == {"status": "ready"})

@@ -29,6 +29,7 @@ __all__ = ["Options", "main"]
 
 def main(options: Options, run_node: forking.RunNode) -> int:
     """Run until a signal; returns the exit code. Raises ConfigError."""
+    forking.import_once(options.nodes)
     if options.data is None:
         temporary = pathlib.Path(tempfile.mkdtemp(prefix="quorate-dev-"))
         try:

@@ -113,7 +113,10 @@ def _leftover(node: plan.Node) -> int:
     except (OSError, ValueError):
         return 0
     process = portability.find_process(pid)
-    if process is None or f" {node.config_file} " not in f"{process.command} ":
+    if process is None:
+        return 0
+    names_config = f" {node.config_file} " in f"{process.command} "
+    if not (names_config or portability.writes_to(pid, node.log_file)):  # see `forking`
         return 0
     parent = portability.find_process(process.parent)
     return 0 if parent and "dev" in parent.command.split() else pid

@@ -18,7 +18,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NoReturn
 
 from quorate_broker.cli.dev import plan
-from quorate_broker.shared import portability
+from quorate_broker.shared import garbage_collector, portability
 
 if TYPE_CHECKING:
     from quorate_broker.node.main import Startup
@@ -76,15 +76,22 @@ class _Announcer:
             os.write(self._pipe, b"!")
 
 
-def is_possible() -> bool:
+def _is_possible() -> bool:
     """A copy would inherit the locks of other threads, and lose the threads that release them."""
     return portability.CAN_FORK and threading.active_count() == 1
+
+
+def import_once(brokers: int) -> None:
+    """Imports what several copies would each import. With a single copy, `dev` stays small."""
+    if brokers > 1 and _is_possible():
+        with garbage_collector.importing():
+            import quorate_broker.node  # noqa: F401
 
 
 def start_brokers(nodes: Sequence[plan.Node], run_node: RunNode) -> dict[int, ForkedNode]:
     """Returns the copies by node id, or none if `dev` has to start new interpreters. No event loop
     may be running."""
-    brokers = [node for node in nodes if node.is_broker] if is_possible() else []
+    brokers = [node for node in nodes if node.is_broker] if _is_possible() else []
     return {node.node_id: _fork(node, run_node) for node in brokers}
 
 

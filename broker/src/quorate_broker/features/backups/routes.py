@@ -65,26 +65,27 @@ class BackupAccess(Protocol):
         ...
 
 
-def routes(view: BackupAccess) -> list[Endpoint]:
-    async def load() -> Backups:
-        await lazy_imports.prepare("features.backups.service.service")
-        return view.require_backups()
+async def _load(view: BackupAccess) -> Backups:
+    await lazy_imports.prepare("features.backups.service.service")
+    return view.require_backups()
 
+
+def routes(view: BackupAccess) -> list[Endpoint]:
     async def start_backup(request: Request) -> Backup:
         is_full = requests.flag(request, "full", False)
         verifies = requests.flag(request, "verify", False)
-        backups = await load()
+        backups = await _load(view)
         return await backups.start(request.path_params["name"], is_full, verifies)
 
     async def describe_backup(request: Request) -> Backup:
-        backups = await load()
+        backups = await _load(view)
         return await backups.describe(request.path_params["name"])
 
     async def delete_backup(request: Request) -> DeletedBackup:
         keep_ms = requests.integer(request, "keep_unknown_ms", KEEP_UNKNOWN_MS)
         if keep_ms < 0:
             raise HTTPException(400, f"keep_unknown_ms must be at least 0, not {keep_ms}")
-        backups = await load()
+        backups = await _load(view)
         return await backups.delete(request.path_params["name"], keep_ms)
 
     async def describe_restore(request: Request) -> RestoreStatus:
@@ -98,11 +99,11 @@ def routes(view: BackupAccess) -> list[Endpoint]:
             raise HTTPException(400, f"request_id must have at most {MAX_REQUEST_ID} characters")
         old_name = request.query_params.get("topic") or name
         backup = request.query_params.get("backup", "")
-        backups = await load()
+        backups = await _load(view)
         return await backups.topics.start(name, old_name, backup, request_id)
 
     async def describe_topic_restore(request: Request) -> TopicRestore:
-        backups = await load()
+        backups = await _load(view)
         return await backups.topics.describe(request.path_params["name"])
 
     return [

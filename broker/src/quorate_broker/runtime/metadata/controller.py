@@ -17,7 +17,7 @@ import functools
 import logging
 import random
 from collections.abc import Callable, Collection
-from typing import TypeVar, cast
+from typing import Any, TypeVar, cast
 
 import msgspec
 
@@ -56,8 +56,11 @@ RETRIED = (
 
 R = TypeVar("R")
 
-_commands = msgspec.msgpack.Decoder(commands.AnyCommand)
-_replies = msgspec.msgpack.Decoder(commands.Reply)
+
+@functools.cache
+def _make_decoder(union: Any) -> msgspec.msgpack.Decoder[Any]:
+    """A decoder takes milliseconds to build, and a single broker needs none."""
+    return msgspec.msgpack.Decoder(union)
 
 
 @dataclass(frozen=True, slots=True)
@@ -323,12 +326,13 @@ class Controller:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, None)
         body = msgspec.msgpack.encode(command)
         answer = await peers.request(leader, METHOD, body, timeout_ms=TIMEOUT_MS)
-        forwarded: commands.Reply = _replies.decode(answer)
+        forwarded: commands.Reply = _make_decoder(commands.Reply).decode(answer)
         return forwarded
 
     async def serve(self, body: bytes, peers: Peers) -> bytes:
         """Run a forwarded command. Raises KafkaError if this broker is not the cluster leader."""
-        return msgspec.msgpack.encode(await self._decide(_commands.decode(body), peers))
+        command = _make_decoder(commands.AnyCommand).decode(body)
+        return msgspec.msgpack.encode(await self._decide(command, peers))
 
     async def _decide(self, command: commands.AnyCommand, peers: Peers) -> commands.Reply:
         reply: commands.Reply = await self._host.submit(command, confirmed=True)

@@ -23,6 +23,7 @@ from quorate_broker.features.registry.schemas import framing
 from quorate_broker.interfaces.client import address, connection
 from quorate_broker.interfaces.client.gateway import Gateway
 from quorate_broker.interfaces.client.network import Dialer, NetworkTransport
+from quorate_broker.interfaces.web.first_use import LoadApp
 from quorate_broker.node.main import Node
 from quorate_broker.runtime.http_ports import HttpPorts
 from quorate_broker.shared.config.tls_files import TlsFiles
@@ -191,11 +192,11 @@ async def _build_proxy(node: Node) -> ASGIApp:
             self,
             title: str,
             key: str,
-            app: Starlette,
+            load_app: LoadApp,
             address: tuple[str, int],
             tls: TlsFiles | None,
         ) -> None:
-            apps.append(app)
+            apps.append(await load_app())
 
     assert node.parts is not None
     stack = contextlib.AsyncExitStack()
