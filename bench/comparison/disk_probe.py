@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
+import math
 import mmap
 import os
 import tempfile
@@ -15,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 INTERVAL_S = 0.02
 BLOCK = bytes(4096)
+HUGE_PAGE_BYTES = 2 << 20
 
 
 @contextlib.contextmanager
@@ -45,24 +47,35 @@ def probing() -> Iterator[list[float]]:
             thread.join()
 
 
-def synced_rate(step_bytes: int, total_bytes: int, sync_s: float = 0, files: int = 1) -> float:
+def synced_rate(step_bytes: int, total_bytes: int, files: int) -> float:
     """Returns the MB/s at which the disk fills preallocated files side by side, with a sync after
-    each step. Each sync takes at least `sync_s`."""
+    each step."""
     steps = max(1, total_bytes // files // step_bytes)
     with contextlib.ExitStack() as stack:
-        aligned = stack.enter_context(mmap.mmap(-1, step_bytes))
-        aligned.write(os.urandom(step_bytes))
+        aligned = _allocate(step_bytes)
+        aligned[:] = os.urandom(step_bytes)
         handles = [stack.enter_context(_preallocated(steps * step_bytes)) for _ in range(files)]
         os.sync()
 
         def fill(handle: int) -> None:
             for _ in range(steps):
-                _write_and_sync(handle, aligned, sync_s)
+                written = os.write(handle, aligned)
+                assert written == step_bytes, f"the disk took only {written} of {step_bytes} bytes"
+                os.fdatasync(handle)
 
         began_s = time.perf_counter()
         with ThreadPoolExecutor(files) as threads:
             list(threads.map(fill, handles))
         return files * steps * step_bytes / (time.perf_counter() - began_s) / 1e6
+
+
+def _allocate(size: int) -> memoryview:
+    """Returns memory in huge pages, from which a disk takes direct writes fastest."""
+    pages = math.ceil(size / HUGE_PAGE_BYTES)
+    memory = mmap.mmap(-1, pages * HUGE_PAGE_BYTES, mmap.MAP_PRIVATE)
+    with contextlib.suppress(OSError):  # the kernel has no huge pages
+        memory.madvise(mmap.MADV_HUGEPAGE)
+    return memoryview(memory)[:size]
 
 
 @contextlib.contextmanager
@@ -76,12 +89,3 @@ def _preallocated(size: int) -> Iterator[int]:
             if error.errno != errno.EINVAL:
                 raise
         yield file.fileno()
-
-
-def _write_and_sync(handle: int, data: mmap.mmap, sync_s: float) -> None:
-    written = os.write(handle, data)
-    assert written == len(data), f"the disk took only {written} of {len(data)} bytes"
-    end_s = time.perf_counter() + sync_s
-    os.fdatasync(handle)
-    if (left_s := end_s - time.perf_counter()) > 0:
-        time.sleep(left_s)

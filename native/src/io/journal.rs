@@ -13,9 +13,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use super::aligned::Aligned;
 use super::engine::{Actions, Shared, monotonic_us};
 use super::pacing;
-use super::segment_file::{Aligned, SegmentFile};
+use super::segment_file::SegmentFile;
 use super::time_slice;
 use super::writers::Task;
 use crate::lending::journal::{File, Layout, Pace, Record, Token};

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use super::segment_file::{Aligned, FileId, SegmentFile};
+use super::aligned::Aligned;
+use super::segment_file::{FileId, SegmentFile};
 use crate::lending::writes::{Failure, Write};
 
 pub struct LentFile {

@@ -1,5 +1,6 @@
 //! Threads, sockets and files. Nothing here decides, and no thread takes Python's interpreter lock.
 
+mod aligned;
 pub mod buffers;
 pub mod connection;
 pub mod consumer;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{self, AtFlags, FallocateFlags, Mode, OFlags, StatxFlags};
 use rustix::io::{Errno, retry_on_intr};
 
+use super::aligned::Aligned;
 use super::buffers::PAGE_BYTES;
 use super::writeback;
 use crate::lending::writes::{Failure, Write};
@@ -26,7 +27,6 @@ const NO_ROOM: [Errno; 6] = [
     Errno::INVAL,
     Errno::NOSYS,
 ];
-const ALIGNED_BYTES: usize = 1 << 20;
 static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 
 /// The numbers of a file's device and inode.
@@ -38,20 +38,6 @@ pub struct SegmentFile {
     is_direct: bool,
     /// Position and bytes of the incomplete block at the end of the last direct write.
     last_block: (u64, Vec<u8>),
-}
-
-/// Memory for direct writes; each thread has one.
-#[derive(Default)]
-pub struct Aligned(Vec<u8>);
-
-impl Aligned {
-    fn get(&mut self) -> &mut [u8] {
-        if self.0.is_empty() {
-            self.0 = vec![0; ALIGNED_BYTES + PAGE_BYTES];
-        }
-        let begin = self.0.as_ptr().align_offset(PAGE_BYTES);
-        &mut self.0[begin..begin + ALIGNED_BYTES]
-    }
 }
 
 impl SegmentFile {
@@ -112,7 +98,7 @@ impl SegmentFile {
 
     fn write(&mut self, write: &Write, aligned: &mut Aligned) -> Result<(), Errno> {
         if let Some(block_bytes) = write.block_bytes.filter(|_| self.may_be_direct) {
-            match self.write_directly(write, block_bytes, aligned.get()) {
+            match self.write_directly(write, block_bytes, aligned.get()?) {
                 Err(Errno::INVAL) => self.may_be_direct = false, // the disk has larger blocks
                 result => return result,
             }

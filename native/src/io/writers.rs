@@ -12,9 +12,9 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError, RwLock, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use super::aligned::HugePages;
 use super::engine::{Actions, Shared};
 use super::lent_file::LentFile;
-use super::segment_file::Aligned;
 use super::time_slice;
 use crate::lending::running_writes::EndedWrite;
 use crate::lending::spec::LoanId;
@@ -47,6 +47,7 @@ pub struct Writers {
     has_tasks: Condvar,
     files: RwLock<HashMap<LoanId, File>>,
     free_file_slots: Arc<AtomicUsize>,
+    pages: HugePages,
     shared: Weak<Shared>,
 }
 
@@ -61,6 +62,7 @@ impl Writers {
             has_tasks: Condvar::new(),
             files: RwLock::default(),
             free_file_slots: Arc::new(open_segments.into()),
+            pages: HugePages::default(),
             shared,
         }
     }
@@ -157,19 +159,15 @@ impl Writers {
 }
 
 /// Returns how long the sync took, too.
-fn write_and_sync(
-    shared: &Shared,
-    write: &Write,
-    file: &File,
-    aligned: &mut Aligned,
-) -> (Option<Failure>, Duration) {
+fn write_and_sync(shared: &Shared, write: &Write, file: &File) -> (Option<Failure>, Duration) {
+    let pages = &shared.writers.pages;
     let mut file = lock(file);
     // Linux reports an error once to each open file, and only if it was open before the error.
     // Of two syncs that share a descriptor, one could report success for pages that are lost.
     let Some(own) = write.is_long.then(|| file.open().ok()).flatten() else {
-        return file.run(write, aligned);
+        return pages.lend(|page| file.run(write, page));
     };
-    if let Some(failure) = file.write_unsynced(write, aligned) {
+    if let Some(failure) = pages.lend(|page| file.write_unsynced(write, page)) {
         return (Some(failure), Duration::ZERO);
     }
     drop(file);
@@ -182,10 +180,9 @@ fn write_and_sync(
 
 fn run(shared: &Shared) {
     time_slice::shorten();
-    let mut aligned = Aligned::default();
     let mut next = None;
     while let Some((write, file)) = next.take().or_else(|| shared.writers.wait_for_task()) {
-        let (failure, sync_time) = write_and_sync(shared, &write, &file, &mut aligned);
+        let (failure, sync_time) = write_and_sync(shared, &write, &file);
         let (loan, position) = (write.loan, write.position);
         drop((write, file));
         let ended = EndedWrite {
