@@ -31,10 +31,10 @@ PARTITIONS = {1: 1, 3: 16}
 """The partition count for each number of brokers. Every broker has a replica of each partition."""
 IN_FLIGHT = 5
 """The number of batches that a client sends ahead for a partition. One sync can cover them all."""
-MOST_BATCHES = 8_192
-"""A round of writes ends after this many batches, because one sync for each takes long."""
 FLUSHED = {"flush.messages": "1"}
 """The topic settings with which Kafka syncs each batch before it acknowledges it."""
+MOST_FLUSHED_BATCHES = 2_048
+"""Such a round ends after this many batches, because small ones would take minutes."""
 CACHED = {"write.caching": "true"}
 """The topic settings with which Quorate acknowledges a batch before it syncs it."""
 

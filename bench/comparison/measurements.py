@@ -81,11 +81,12 @@ class Running:
     def _measure_produce(self, case: Case) -> dict[str, float]:
         """Writes with the system's own durability, and then with that of the other system."""
         batch_bytes = case.batch_kib << 10
-        records = min(self._records, cases.MOST_BATCHES * batch_bytes // RECORD_BYTES)
+        records = self._records
         values = self._write_new_topic(case, records, {})
         if isinstance(self._system, systems.Kafka):
             cached = values
-            synced = self._write_new_topic(case, records, cases.FLUSHED)
+            most_records = cases.MOST_FLUSHED_BATCHES * batch_bytes // RECORD_BYTES
+            synced = self._write_new_topic(case, min(records, most_records), cases.FLUSHED)
         else:
             synced = values
             cached = self._write_new_topic(case, records, cases.CACHED)
