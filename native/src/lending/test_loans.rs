@@ -538,6 +538,48 @@ fn a_cached_batch_is_visible_in_the_memory_of_a_majority_and_written_by_the_roun
 }
 
 #[test]
+fn cached_batches_are_acknowledged_only_a_window_ahead_of_the_disks() {
+    for needs_commit in [true, false] {
+        let mut lent = cache_writes(lead());
+        let window = 2 * HEADER_SIZE as u64;
+        (lent.0).change(LOAN, |it| it.spec.limits.lag_bytes = 2 * window);
+        for request in 1..=3 {
+            assert!(lent.append(-1, -1));
+            let waiter = Waiter {
+                ticket: Ticket {
+                    client: CONSUMER,
+                    request,
+                    batch: 0,
+                },
+                last_index: LENT_INDEX + request as i64,
+                needs_commit,
+                is_cached: true,
+                deadline_ms: i64::MAX,
+            };
+            lent.0.change(LOAN, |it| it.add_waiter(waiter));
+        }
+        lent.run_round(100, 0);
+        let count_answers = |lent: &mut Lent, matched| {
+            let reply = Reply {
+                term: TERM.into(),
+                received: LENT_INDEX + 3,
+                matched,
+                awaited: -1,
+            };
+            lent.0.record_reply(LOAN, LINKS[0], reply);
+            lent.0.end_turn(&mut Recorded::default()).len()
+        };
+        let mut outputs = Recorded::default();
+        let at_once = lent.0.end_turn(&mut outputs).len();
+        lent.1.insert(LOAN, outputs.writes[0].position);
+        assert_eq!(at_once + count_answers(&mut lent, LENT_INDEX), 2);
+        lent.sync();
+        assert_eq!(count_answers(&mut lent, LENT_INDEX), 0);
+        assert_eq!(count_answers(&mut lent, LENT_INDEX + 1), 1);
+    }
+}
+
+#[test]
 fn a_follower_that_caches_writes_replies_before_its_sync() {
     let mut lent = cache_writes(Role::Follower(LINKS[0]));
     let append = make_append(LENT_INDEX, LENT_INDEX, vec![make_batch(-1, -1)]);

@@ -101,6 +101,8 @@ pub struct Loan {
     flush_delay: FlushDelay,
     /// On a leader with write caching, the last index that a majority has in memory.
     received_index: i64,
+    /// With write caching, the last index that may be acknowledged from memory.
+    cache_end_index: i64,
     /// On a follower, the index whose commit a reply has last asked for, or -1.
     awaited_index: i64,
     space: Space,
@@ -147,6 +149,7 @@ impl Loan {
             transactions: Transactions::new(&spec.open_transactions),
             flush_delay: FlushDelay::default(),
             received_index: -1,
+            cache_end_index: -1,
             awaited_index: -1,
             space: Space::new(&spec.segment),
             writes: RunningWrites::default(),
@@ -398,12 +401,25 @@ impl Loan {
         if self.spec.flush_bytes.is_none() {
             return;
         }
-        let index = self.find_majority(self.sent_index, |it| it.received);
+        self.cache_end_index = self.find_cache_end();
+        let received_index = self.find_majority(self.sent_index, |it| it.received);
+        let index = received_index.min(self.cache_end_index);
         if index > self.received_index {
             self.received_index = index;
             self.recent.end_watches();
             self.has_news = true;
         }
+    }
+
+    /// As `raft.leading.find_cache_end`. The other half of `lag_bytes` is left for the batches that
+    /// producers send ahead, so that a slow disk does not end the loan.
+    fn find_cache_end(&self) -> i64 {
+        let Some(oldest) = self.entries.get(self.count_to(self.settled_index())) else {
+            return self.spec.last_index;
+        };
+        let end = oldest.position + self.spec.limits.lag_bytes / 2;
+        let beyond = (self.entries).partition_point(|it| it.position < end);
+        (self.entries.get(beyond)).map_or(self.spec.last_index, |it| it.first_index() - 1)
     }
 
     /// Returns the highest index that a majority has reached, or -1 on a follower.
@@ -596,7 +612,7 @@ impl Loan {
         let reached = [
             self.spec.synced_index,
             self.settled_index(),
-            self.spec.last_index,
+            self.cache_end_index,
             self.visible_index(),
         ];
         let mut queues = self.waiters.iter_mut().zip(reached);

@@ -76,6 +76,18 @@ async def test_the_sync_begins_at_flush_bytes_or_half_of_what_a_leader_sends_ahe
             assert len(node.jobs) == (number == count)
 
 
+@pytest.mark.parametrize("acks", [1, -1])
+async def test_a_producer_that_outruns_the_disks_gets_its_responses_at_their_pace(acks):
+    async with leading() as (node, partition):
+        appended = [append(partition, acks, size=4 << 20) for _ in range(4)]
+        await receive_in_memory(node, partition)
+        assert [future.done() for future in appended] == [True, True, False, False]
+        await node.flush()
+        partition.receive(OTHER, AppendReply(partition.state.term, partition.log.last_index, 1))
+        await node.turn()
+        assert [future.done() for future in appended] == [True, True, True, False]
+
+
 async def test_a_record_of_a_transaction_is_synced_first():
     async with leading() as (node, partition):
         partition.begin_verification(ProducerIdAndEpoch(7, 0)).is_confirmed = True

@@ -23,7 +23,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import sys
 from collections.abc import Callable, Collection, Container, Iterator
 from typing import TYPE_CHECKING, NamedTuple, TypeVar, TypeVarTuple
 
@@ -222,7 +221,7 @@ class Partition:
         if replica.write_caching is not None and not header.is_transactional:
             return (
                 self._received,
-                sys.maxsize if acks == 1 else replica.state.visible_index,
+                replica.state.cache_end_index if acks == 1 else replica.state.visible_index,
             )
         if acks == 1:
             return self._synced, replica.log.synced_index

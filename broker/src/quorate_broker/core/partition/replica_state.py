@@ -132,6 +132,11 @@ class ReplicaState:
         return max(self._raft.commit_index, self._raft.received_index)
 
     @property
+    def cache_end_index(self) -> int:
+        """With write caching, the last index that acks=1 lets the leader acknowledge at once."""
+        return self._raft.cache_end_index
+
+    @property
     def high_watermark(self) -> int:
         """The offset after the last record that consumers may read."""
         return self._log.high_watermark(self.visible_index)

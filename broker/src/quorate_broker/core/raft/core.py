@@ -443,6 +443,12 @@ class Raft:
         return -1 if leader is None else leader.received_index
 
     @property
+    def cache_end_index(self) -> int:
+        """See `leading.find_cache_end`. It is -1 on a follower."""
+        leader = self._state.leading
+        return -1 if leader is None else leading.find_cache_end(self._state, leader)
+
+    @property
     def role(self) -> Role:
         return self._state.role
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import bisect
+import operator
+import sys
 from collections import deque
 from collections.abc import Sequence
 
@@ -44,14 +47,29 @@ class LeaderState:
         until the deadline, so that they learn of their removal."""
         self.transferee: Peer | None = None
         self.transfer_ends_ms = 0
-        self.uncommitted: deque[tuple[int, int]] = deque()  # (last index, bytes)
-        self.uncommitted_bytes = 0
+        self._uncommitted: deque[tuple[int, int]] = deque()
+        """The last index of each uncommitted entry, and `_appended_bytes` after that entry."""
+        self._appended_bytes = 0
+        self._committed_bytes = 0
+
+    @property
+    def uncommitted_bytes(self) -> int:
+        return self._appended_bytes - self._committed_bytes
 
     def add_uncommitted(self, last_index: int, size: int) -> None:
-        self.uncommitted.append((last_index, size))
-        self.uncommitted_bytes += size
+        self._appended_bytes += size
+        self._uncommitted.append((last_index, self._appended_bytes))
 
     def drop_committed(self, index: int) -> None:
-        uncommitted = self.uncommitted
+        uncommitted = self._uncommitted
         while uncommitted and uncommitted[0][0] <= index:
-            self.uncommitted_bytes -= uncommitted.popleft()[1]
+            self._committed_bytes = uncommitted.popleft()[1]
+
+    def find_window_end(self, size: int) -> int:
+        """Returns the last index of the entries that begin less than `size` bytes after the
+        committed ones. If all entries do, the result lies beyond the log."""
+        if self.uncommitted_bytes < size:
+            return sys.maxsize
+        end_bytes = self._committed_bytes + size
+        number = bisect.bisect_left(self._uncommitted, end_bytes, key=operator.itemgetter(1))
+        return self._uncommitted[number][0]

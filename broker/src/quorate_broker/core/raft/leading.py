@@ -431,8 +431,18 @@ def advance_received(state: State, leading: LeaderState) -> None:
     before it has synced them.
     """
     index = _quorum_value(state, leading, lambda follower: follower.received, state.log.last_index)
+    index = min(index, find_cache_end(state, leading))
     if index > leading.received_index and state.commit_index >= leading.term_start:
         leading.received_index = index
+
+
+def find_cache_end(state: State, leading: LeaderState) -> int:
+    """Returns the last index that may be acknowledged from memory.
+
+    A producer that is faster than the disks thus gets its responses at their pace. Otherwise it
+    would fill the memory until the leader rejects its records.
+    """
+    return leading.find_window_end(state.settings.inflight_bytes)
 
 
 def _may_commit(leading: LeaderState, index: int) -> bool:

@@ -31,7 +31,8 @@ class RaftSettings:
     """
     inflight_messages: int = 64
     inflight_bytes: int = 8 << 20
-    """`inflight_messages` and `inflight_bytes` limit the unacknowledged appends to one follower."""
+    """`inflight_messages` and `inflight_bytes` limit the unacknowledged appends to one follower.
+    With write caching, `inflight_bytes` also limits what is acknowledged before its commit."""
     snapshot_bytes: int = 256 << 20
     """The maximum size of a snapshot. A follower ignores larger snapshots."""
     piece_bytes: int = 1 << 20
