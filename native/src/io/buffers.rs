@@ -1,4 +1,4 @@
-//! The receive buffers of one network thread.
+//! The buffers of one network thread, into which it receives frames or reads records.
 //!
 //! Batches stay where they arrived until they are written and sent. A buffer is used again when
 //! its last batch is gone, since the kernel would have to clear the pages of a new one. Only a

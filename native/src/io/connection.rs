@@ -84,6 +84,9 @@ pub enum Stop {
 pub struct Tools {
     pub shared: Arc<Shared>,
     pub buffers: Buffers,
+    /// The buffers for consumers' records. In `buffers`, they would fill the room between received
+    /// batches, and each cached batch would then keep a buffer of its own in memory.
+    pub read_buffers: Buffers,
     /// Where records of TLS are read and decrypted.
     pub ciphertext: Vec<u8>,
     pub loader: Loader,
@@ -138,7 +141,7 @@ impl Connection {
     pub fn count_held(&mut self, shared: &Shared) {
         if let Kind::Consumer(_, consumer) = &self.kind {
             let loaded: usize = consumer.loads.iter().map(|it| it.extent.size).sum();
-            let now = loaded + self.socket.unsent_bytes();
+            let now = loaded + self.socket.count_held_bytes();
             (shared.memory).count(mem::replace(&mut self.held_bytes, now), now);
         }
     }
@@ -389,11 +392,13 @@ impl Connection {
         let arrived_ms = *consumer.arrived_ms.get_or_insert(now_ms);
         let memory_room = (consumer.cold_room.take()).unwrap_or_else(|| shared.memory.find_room());
         let room = memory_room.min(quotas.find_fetch_room(now_ms));
+        tools.read_buffers.is_busy = true;
         let mut reads = Reads {
             files: &consumer.files,
             loads: &mut consumer.loads,
             socket: &self.socket,
-            buffers: &mut tools.buffers,
+            memory: &shared.memory,
+            buffers: &mut tools.read_buffers,
             loader: &mut tools.loader,
             expected: Vec::new(),
         };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use super::buffers::{Buffers, Received};
 use super::loader::{Extent, Load, Loader};
+use super::memory::{LEAST_ROOM_BYTES, Memory};
 use super::piece::Piece;
 use super::read_file::ReadFile;
 use super::socket::Socket;
@@ -34,6 +35,7 @@ pub struct Reads<'a> {
     pub files: &'a [Arc<ReadFile>],
     pub loads: &'a mut Vec<Arc<Load>>,
     pub socket: &'a Arc<Socket>,
+    pub memory: &'a Memory,
     pub buffers: &'a mut Buffers,
     pub loader: &'a mut Loader,
     /// What the request after this one will read, each with the end of its file's records.
@@ -46,6 +48,9 @@ impl Files for Reads<'_> {
         let mut loads = self.loads.iter();
         if let Some(load) = loads.rfind(|load| load.covers(file, position, least)) {
             return load.read(position, size);
+        }
+        if size > LEAST_ROOM_BYTES && !self.memory.has_room_for(size) {
+            return None; // Python lets the request wait for memory
         }
         let is_direct = file.prefers_direct(position + size as u64, end);
         if !is_direct {

@@ -50,6 +50,12 @@ impl Memory {
         (free / 4).max(LEAST_ROOM_BYTES)
     }
 
+    /// Whether so many bytes may be read. More than half the limit needs only that half to be free.
+    pub fn has_room_for(&self, size: usize) -> bool {
+        let limit = self.response_limit.load(Relaxed);
+        self.used() + size.min(limit / 2) <= limit
+    }
+
     pub fn is_short(&self) -> bool {
         self.used() >= self.response_limit.load(Relaxed) / 8 * 3
     }
@@ -76,7 +82,9 @@ mod tests {
         memory.count(8 << 20, 56 << 20);
         assert_eq!(memory.find_room(), LEAST_ROOM_BYTES);
         assert!(memory.is_exhausted());
+        assert!(!memory.has_room_for(1 << 20));
         memory.count(56 << 20, 0);
         assert_eq!(memory.find_room(), 6 << 20);
+        assert!(memory.has_room_for(100 << 20));
     }
 }

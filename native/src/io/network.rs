@@ -109,6 +109,7 @@ impl Network {
             tools: Tools {
                 shared,
                 buffers: Default::default(),
+                read_buffers: Default::default(),
                 ciphertext: Vec::new(),
                 loader: Default::default(),
                 pacing: Default::default(),
@@ -195,7 +196,8 @@ impl Network {
     }
 
     fn find_timeout(&self) -> Option<Timespec> {
-        let has_work = self.clients > 0 || self.has_lease || !self.tools.buffers.is_empty();
+        let has_buffers = !(self.tools.buffers.is_empty() && self.tools.read_buffers.is_empty());
+        let has_work = self.clients > 0 || self.has_lease || has_buffers;
         let next = self.timers.peek();
         let due_ms = next.map_or(i64::MAX, |Reverse((due_ms, _))| *due_ms);
         let wait_ms = due_ms.min(self.swept_ms + SWEEP_MS) - monotonic_ms();
@@ -313,6 +315,7 @@ impl Network {
         self.client_bytes -= count_client_bytes(connection);
         let limit = self.tools.shared.memory.buffer_bytes.load(Relaxed);
         (self.tools.buffers.limit, self.tools.loader.limit) = (Some(limit), Some(limit));
+        self.tools.read_buffers.limit = Some(limit / 2);
         let held_bytes = self.tools.shared.borrower.held_bytes();
         let may_append = held_bytes / 2 < limit as u64;
         let is_producer = matches!(connection.kind, Kind::Producer(..));
@@ -389,6 +392,7 @@ impl Network {
             self.send_heartbeats();
         }
         self.tools.buffers.free_if_idle();
+        self.tools.read_buffers.free_if_idle();
         for (&id, connection) in &self.connections {
             let is_reading = matches!(connection.stop, Stop::Incomplete(_));
             if is_reading

@@ -267,6 +267,11 @@ impl Socket {
         self.unsent_bytes.load(Ordering::Relaxed)
     }
 
+    /// Like `unsent_bytes`, including the records that are encrypted already.
+    pub fn count_held_bytes(&self) -> usize {
+        self.unsent_bytes() + lock(&self.sending).ciphertext.len()
+    }
+
     /// Queues frames. Returns true if the queue was empty, in which case the caller must `flush`.
     pub fn queue(&self, pieces: Vec<Bytes>) -> bool {
         let size = pieces.iter().map(Bytes::len).sum();

@@ -9,6 +9,7 @@ use rustix::fs::{Mode, OFlags};
 use super::buffers::{Buffers, PAGE_BYTES};
 use super::consumer::Reads;
 use super::loader::{Extent, Load, Loader};
+use super::memory::Memory;
 use super::network::Inbox;
 use super::read_file::{ReadFile, Sending};
 use super::socket::Socket;
@@ -61,6 +62,7 @@ impl Thread {
             files: &files,
             loads: &mut loads,
             socket: &self.socket,
+            memory: &Memory::default(),
             buffers: &mut self.buffers,
             loader: &mut self.loader,
             expected: files.iter().map(next).collect(),

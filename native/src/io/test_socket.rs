@@ -57,3 +57,20 @@ fn a_flush_after_a_damaged_tls_record_drops_the_responses() {
     });
     assert_eq!(unsent.recv_timeout(Duration::from_secs(60)), Ok(0));
 }
+
+#[test]
+fn a_stalled_reader_holds_the_records_that_are_encrypted_already() {
+    let keys = || Keys::new(Suite::find("TLS_AES_128_GCM_SHA256").unwrap(), &[7; 32]).unwrap();
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    let (handle, _other) =
+        socketpair(AddressFamily::UNIX, SocketType::STREAM, flags, None).unwrap();
+    rustix::net::sockopt::set_socket_send_buffer_size(&handle, 8 << 10).unwrap();
+    let mut stream = make_stream(handle);
+    stream.tls = Some(Arc::new(Session::new(keys(), keys(), true, &mut [])));
+    let socket = Socket::new(1, stream, Arc::new(Inbox::new().unwrap()));
+    socket.start_polling().unwrap();
+    socket.queue(vec![vec![0; 200 << 10].into()]);
+    socket.flush();
+    assert_eq!(socket.unsent_bytes(), 0);
+    assert!(socket.count_held_bytes() > 100 << 10);
+}

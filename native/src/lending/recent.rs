@@ -1,4 +1,4 @@
-//! Caches the newest batches of a lent log for consumers. The batches stay in their receive
+//! Caches the newest batches of a lent log for consumers. Long batches stay in their receive
 //! buffers.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -15,9 +15,10 @@ const MAX_BYTES: u64 = 4 << 20;
 /// A batch is evicted when this many newer bytes have been appended to all logs together. That also
 /// limits the receive buffers that a few small batches keep in use.
 const MAX_AGE_BYTES: u64 = 16 << 20;
-/// A batch is also evicted after this time. On a broker with little traffic, each batch could
-/// otherwise keep a whole receive buffer in use.
+/// A batch is also evicted after this time, so that a quiet broker frees its receive buffers.
 const MAX_AGE_MS: i64 = 5_000;
+/// A shorter batch is copied, because it would keep a far larger buffer in use.
+const LEAST_SHARED_BYTES: usize = 8 << 10;
 /// Batches are kept while a consumer waits, and for this long after its last request.
 const KEEP_MS: i64 = 2_000;
 
@@ -65,9 +66,13 @@ impl Recent {
 
     pub fn add(&mut self, header: Header, data: &Bytes, position: u64, now_ms: i64) {
         if self.has_consumers() {
+            let data = match data.len() {
+                ..LEAST_SHARED_BYTES => Bytes::copy_from_slice(data),
+                _ => data.clone(),
+            };
             self.batches.push_back(Cached {
                 header,
-                data: data.clone(),
+                data,
                 position,
                 serial: self.serial,
                 added_ms: now_ms,
@@ -127,5 +132,24 @@ impl Recent {
         let first = (self.batches).partition_point(|it| it.header.next_offset() <= offset);
         let is_here = (self.batches.get(first)).is_some_and(|it| it.header.base_offset <= offset);
         self.batches.range(first..).take_while(move |_| is_here)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_batch_does_not_keep_its_receive_buffer_in_use() {
+        let mut received = vec![0; 256 << 10];
+        received[16] = 2; // the magic byte
+        received[60] = 1; // the number of records
+        let received = Bytes::from(received);
+        let (header, _) = Header::parse_start(&received).unwrap();
+        let mut recent = Recent::default();
+        recent.add_waiting(1, (0, 0));
+        recent.add(header, &received.slice(..100), 0, 0);
+        assert_eq!(recent.list_from(0, 0).count(), 1);
+        assert!(received.is_unique());
     }
 }

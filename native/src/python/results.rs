@@ -60,7 +60,7 @@ impl ProducerBatches {
 
     fn to_list(&self, py: Python) -> Vec<(i64, Py<PyBytes>)> {
         let batches = self.0.list().into_iter();
-        batches.map(|(at, _, data)| (at, copy(py, data))).collect()
+        batches.map(|(at, data)| (at, copy(py, data))).collect()
     }
 }
 

@@ -82,6 +82,13 @@ pub struct Rules {
 impl Header {
     /// Returns None unless `batch` is exactly one batch. The checksum is not verified.
     pub fn parse(batch: &[u8]) -> Option<Self> {
+        let (header, size) = Self::parse_start(batch)?;
+        (size == batch.len()).then_some(header)
+    }
+
+    /// Like `parse`, but needs only the header, unless the batch is a marker. Also returns the size
+    /// of the whole batch.
+    pub fn parse_start(batch: &[u8]) -> Option<(Self, usize)> {
         let mut fields = Reader(batch);
         let base_offset = fields.read_i64()?;
         let length = usize::try_from(fields.read_i32()?).ok()?;
@@ -109,7 +116,6 @@ impl Header {
         let is_of_coordinator = kind == Kind::Transactional && sequence.number == NO_SEQUENCE;
         let is_numbered = has_producer && !is_marker && !is_of_coordinator;
         let is_whole = magic == MAGIC
-            && LENGTH_END + length == batch.len()
             && count > 0
             && count == last_offset_delta + 1
             && max_timestamp >= 0
@@ -118,7 +124,7 @@ impl Header {
             true => read_marker(fields.0)?,
             false => (false, -1),
         };
-        is_whole.then_some(Self {
+        let header = Self {
             base_offset,
             leader_epoch,
             crc,
@@ -132,7 +138,8 @@ impl Header {
             producer_epoch: sequence.epoch,
             sequence: is_numbered.then_some(sequence),
             count,
-        })
+        };
+        is_whole.then_some((header, LENGTH_END + length))
     }
 
     /// Like `parse`, but also verifies the checksum.
