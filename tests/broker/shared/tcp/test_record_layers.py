@@ -5,6 +5,7 @@ import contextlib
 import os
 import random
 import ssl
+import weakref
 from asyncio.subprocess import PIPE
 
 import pytest
@@ -65,6 +66,25 @@ async def echoing(identity, is_native):
     listening = await loop.create_server(lambda: server.accept(echo), "127.0.0.1", 0)
     async with asyncio.timeout(60), listening:
         yield echo, listening.sockets[0].getsockname()[1]
+
+
+@pytest.mark.needs("extension")
+async def test_openssl_takes_memory_only_during_the_handshake(identity, monkeypatch):
+    sessions = []
+    wrap_bio = ssl.SSLContext.wrap_bio
+
+    def wrap(*arguments):
+        sessions.append(weakref.ref(session := wrap_bio(*arguments)))
+        return session
+
+    monkeypatch.setattr(ssl.SSLContext, "wrap_bio", wrap)
+    async with echoing(identity, is_native=True) as (echo, port):
+        _, silent = await asyncio.open_connection("127.0.0.1", port)
+        client = await start_client(port)
+        await check_echo(client)
+        assert [session() for session in sessions] == [None]
+        await end(client, echo)
+        silent.close()
 
 
 async def start_client(port, *options):
@@ -129,8 +149,16 @@ async def test_openssl_keeps_what_the_extension_cannot_continue(identity, option
 
 @pytest.mark.needs("extension")
 async def test_a_resumed_session_goes_on_natively_and_no_secret_stays_in_the_key_log(
-    identity, tmp_path
+    identity, tmp_path, monkeypatch
 ):
+    were_resumed = []
+    end_handshake = record_layers.OpenSslRecords.end_handshake
+
+    def record_session(records):
+        were_resumed.append(records.ssl.session_reused)
+        return end_handshake(records)
+
+    monkeypatch.setattr(record_layers.OpenSslRecords, "end_handshake", record_session)
     async with echoing(identity, is_native=True) as (echo, port):
         for option in ("-sess_out", "-sess_in"):
             echo.is_lost = False
@@ -138,7 +166,7 @@ async def test_a_resumed_session_goes_on_natively_and_no_secret_stays_in_the_key
             await check_echo(client)
             await end(client, echo)
             assert echo.is_native
-        assert echo.transport.get_extra_info("ssl_object").session_reused
+        assert were_resumed == [False, True]
         assert measure_key_log(echo) == 0
 
 

@@ -10,9 +10,11 @@ uses an in-memory file as the key log, and empties it after each step of a hands
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import ssl
 import weakref
+from ssl import SSLObject
 from typing import TYPE_CHECKING
 
 from quorate_broker.shared import native, portability
@@ -52,13 +54,20 @@ class OpenSslRecords:
     def __init__(self, context: ssl.SSLContext, server_hostname: str | None) -> None:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
-        is_server = context.protocol == ssl.PROTOCOL_TLS_SERVER
-        self.ssl = context.wrap_bio(self._incoming, self._outgoing, is_server, server_hostname)
+        self._context = context
+        self._server_hostname = server_hostname
         self._key_log = _key_logs.get(context)
         self._may_go_native = self._key_log is not None
         """Whether to collect the handshake data that a switch to `NativeRecords` needs."""
         self._secrets: dict[bytes, bytes] = {}
         self._first_received = self._sent = b""
+
+    @functools.cached_property
+    def ssl(self) -> SSLObject:
+        """OpenSSL's state, which a connection does not need while it waits for its handshake."""
+        context = self._context
+        is_server = context.protocol == ssl.PROTOCOL_TLS_SERVER
+        return context.wrap_bio(self._incoming, self._outgoing, is_server, self._server_hostname)
 
     def continue_handshake(self) -> None:
         """Advance the handshake. Raises SSLWantReadError while it is incomplete, or SSLError."""

@@ -283,9 +283,10 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         self._protocol = protocol
         self.endpoint = endpoint
         self._principal: object = None
-        self._handshake = OpenSslRecords(context, server_hostname)
-        self._ssl = self._handshake.ssl
-        self._records: OpenSslRecords | NativeRecords = self._handshake
+        self._context = context
+        self._is_server = context.protocol == ssl.PROTOCOL_TLS_SERVER
+        self._records: OpenSslRecords | NativeRecords = OpenSslRecords(context, server_hostname)
+        """OpenSSL's state is freed when the native extension takes over."""
         self._tcp: asyncio.Transport
         self._timeout: asyncio.TimerHandle | None = None
         self._has_begun = False
@@ -330,7 +331,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             self._timeout = loop.call_later(self._delay_s, self._end_delay)
             return
         self._timeout = loop.call_later(HANDSHAKE_TIMEOUT_S, self._check_deadline)
-        if not self._ssl.server_side:
+        if not self._is_server:
             self.continue_handshake()
 
     def get_buffer(self, sizehint: int) -> memoryview:
@@ -355,7 +356,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             return
         # Buffer no more data while the handshake is queued. Only the long wait for the first step
         # reads once more, to notice a client that has given up.
-        is_first = self._ssl.server_side and not self._has_begun
+        is_first = self._is_server and not self._has_begun
         if not is_first:
             self._tcp.pause_reading()
         if not self._is_waiting:
@@ -394,7 +395,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
     @property
     def _is_worth_a_report(self) -> bool:
         """Whether to report a failed handshake. Health checks, which send nothing, are ignored."""
-        return self._has_begun or not self._ssl.server_side
+        return self._has_begun or not self._is_server
 
     def pause_writing(self) -> None:
         self._tcp_is_full = True
@@ -408,6 +409,11 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             self._continue_sending()
 
     # ------------------------------------------------------------------------------ handshake
+
+    @property
+    def _handshake(self) -> OpenSslRecords:
+        assert isinstance(self._records, OpenSslRecords), "the native extension has taken over"
+        return self._records
 
     @property
     def waited_s(self) -> float:
@@ -459,8 +465,9 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
 
     def _connect_protocol(self) -> None:
         """Identify the peer and connect `protocol`, after the handshake has completed."""
-        if certificate := self._ssl.getpeercert(binary_form=True):
-            if self._ssl.session_reused:  # possible only if the session cache cannot be disabled
+        session = self._handshake.ssl
+        if certificate := session.getpeercert(binary_form=True):
+            if session.session_reused:  # possible only if the session cache cannot be disabled
                 self._fail("a resumed session does not prove that its certificate is still valid")
                 return
             try:
@@ -754,9 +761,9 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         """
         match name:
             case "ssl_object":
-                return self._ssl
+                return default if self.is_native else self._handshake.ssl
             case "sslcontext":
-                return self._ssl.context
+                return self._context
             case "principal":
                 return default if self._principal is None else self._principal
         return self._tcp.get_extra_info(name, default)
