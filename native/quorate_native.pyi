@@ -652,7 +652,9 @@ class SchemaCheck:
 
     def reject(self, part: int, prefix: bytes) -> None: ...
     def forget(self, part: int, prefix: bytes) -> None: ...
-    def passes(self, batch: bytearray, client: str, steps: int, releases_gil: bool) -> bool:
+    def passes(
+        self, batch: bytearray | memoryview, client: str, steps: int, releases_gil: bool
+    ) -> bool:
         """Whether an admitted batch may be stored. Its invalid records are counted only then."""
 
     def collect(self) -> list[tuple[int, tuple[str, bytes] | None]]:

@@ -40,7 +40,7 @@ async def begin_producers(partition, producer_ids):
 @pytest.mark.virtual_time
 async def test_the_topic_with_the_most_producers_forgets_its_oldest(caplog):
     async with cluster_with_topic(1, f"memory.limit.bytes={256 * MIB}") as cluster:
-        assert cluster.nodes[1].context.memory_uses.producers.most == 83_886
+        assert cluster.nodes[1].context.memory_uses.producers.most == 69_905
         quiet, busy = [await cluster.create_topic(name, 1) for name in ("quiet", "busy")]
         memory = producer_memory.ProducerMemory([quiet, busy], 400)
         await begin_producers(quiet, range(150))

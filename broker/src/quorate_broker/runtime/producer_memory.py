@@ -24,8 +24,8 @@ MOST_PRODUCERS = 20_000
 RETRY_S = 360
 """By default, the Java client gives up a batch after 120 s, and librdkafka after 300 s."""
 _MARK_S = 30
-_UNPACKED_PARTS = 16
-"""Beyond this part of the share, producers are packed at once, which saves two thirds."""
+_ESTIMATED_PARTS = 16
+"""Beyond this part of the share, the replicas apply their summaries, so the counts are exact."""
 
 
 def choose_cap(counts: Iterable[int], most: int) -> int | None:
@@ -76,7 +76,7 @@ class ProducerMemory:
 
     async def review(self, now_s: float) -> None:
         counts = self._count(now_s)
-        if self.count > self.most // _UNPACKED_PARTS or self.count > MOST_PRODUCERS:
+        if self.count > self.most // _ESTIMATED_PARTS or self.count > MOST_PRODUCERS:
             await self._shed(list(self._histories), MOST_PRODUCERS)
             counts = self._count(now_s)
         self._has_warned &= 2 * self.count > self.most
@@ -88,6 +88,8 @@ class ProducerMemory:
             await self._shed([one for one in counts if counts[one] > cap], cap)
             counts = self._count(now_s)
         self._refuse_beyond(cap, counts)
+        for replica in counts:
+            replica.free_forgotten_producers()
 
     def _count(self, now_s: float) -> dict[Partition, int]:
         counts = {one: one.state.estimate_producers() for one in self._replicas}

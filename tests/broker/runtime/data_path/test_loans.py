@@ -6,6 +6,7 @@ import os
 import pathlib
 import socket
 import struct
+import tracemalloc
 
 import pytest
 
@@ -56,6 +57,44 @@ def test_other_requests_between_produce_requests_are_answered_in_order(tmp_path)
         responses = [await producer.client.receive() for _ in kinds]
         offsets = [offset_of(one) for one, other in zip(responses, kinds, strict=True) if not other]
         assert offsets == list(range(end, end + kinds.count(False)))
+
+    run(tmp_path, test)
+
+
+def test_a_very_large_batch_stays_in_the_buffer_that_received_it(tmp_path):
+    async def test(producer, end):
+        client = producer.client
+        frame = memoryview(client.encoded(produce_request("t", some_batch(bytes(9 << 20))), 9))
+        loan = partition_of(producer).state.loan
+        tracemalloc.start()
+        try:
+            for begin in range(0, len(frame), 1 << 16):
+                client.writer.write(frame[begin : begin + (1 << 16)])
+                await client.writer.drain()
+            assert offset_of(await client.receive()) == end
+            _, peak = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+        assert len(frame) < peak < 1.5 * len(frame)
+        assert partition_of(producer).state.loan is not loan, "the extension would have copied it"
+
+    run(tmp_path, test, "message.max.bytes=10000000")
+
+
+def test_the_extension_forgets_the_producers_that_the_replica_has_shed(tmp_path):
+    async def test(producer, end):
+        partition = partition_of(producer)
+        for producer_id in range(1_000, 1_300):
+            own = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": 0}
+            raw = batch.build([batch.Record(None, b"")], timestamp_ms=0, **own)
+            appended = partition.append(memoryview(raw), batch.parse_header(raw), -1, 9_000)
+        await appended
+        await until(lambda: partition.state.loan is not None)
+        loan = partition.state.loan
+        for keep, is_lent in ((250, True), (100, False)):
+            partition.shed_producers(partition.state.commit_index, keep)
+            partition.free_forgotten_producers()
+            assert (partition.state.loan is loan) == is_lent
 
     run(tmp_path, test)
 

@@ -55,7 +55,8 @@ class DecompressionLimitError(Exception):
     """A compressed batch would decompress to more than `max_bytes`."""
 
 
-Admitted = tuple[bytearray, BatchHeader]
+Writable = bytearray | memoryview
+Admitted = tuple[Writable, BatchHeader]
 """A validated batch that is ready to be appended, and its header."""
 
 
@@ -86,7 +87,7 @@ def has_default_level(rules: AppendRules) -> bool:
     return compression.is_default_level(codec, rules.compression_level)
 
 
-def admit_cheap(buf: bytearray, rules: AppendRules, now_ms: int) -> Admitted | None:
+def admit_cheap(buf: Writable, rules: AppendRules, now_ms: int) -> Admitted | None:
     """Like `admit`, but returns None if the check would take more than a millisecond or two.
 
     The caller then calls `admit` in a separate thread. The uncompressed size of a batch is not
@@ -107,7 +108,7 @@ def admit_cheap(buf: bytearray, rules: AppendRules, now_ms: int) -> Admitted | N
 
 
 def admit(
-    buf: bytearray,
+    buf: Writable,
     rules: AppendRules,
     now_ms: int,
     max_bytes: int = LIMITS.decompressed_bytes,
@@ -161,7 +162,7 @@ def _check_attributes(header: BatchHeader) -> None:
 
 
 def read_chunks(
-    buf: bytearray, header: BatchHeader, max_bytes: int = LIMITS.decompressed_bytes
+    buf: Writable, header: BatchHeader, max_bytes: int = LIMITS.decompressed_bytes
 ) -> Iterator[bytes]:
     """Yields the decompressed records, split at any positions."""
     with memoryview(buf) as view, view[HEADER_SIZE:] as payload:
@@ -169,7 +170,7 @@ def read_chunks(
 
 
 def _walk(
-    buf: bytearray,
+    buf: Writable,
     header: BatchHeader,
     max_bytes: int,
     pause: Callable[[], object] | None,
@@ -193,7 +194,7 @@ def _walk(
 
 
 def _check_records(
-    buf: bytearray, header: BatchHeader, rules: AppendRules, seen: walker.Walk, now_ms: int
+    buf: Writable, header: BatchHeader, rules: AppendRules, seen: walker.Walk, now_ms: int
 ) -> None:
     """Checks keys and timestamps. The batch is read again only if it may have invalid records."""
     earliest_ms, latest_ms = _accepted_timestamps(rules, now_ms)
@@ -226,7 +227,7 @@ def _check_records(
         raise RejectedRecords(code, f"{errors[0][1]} The whole batch is refused.", errors)
 
 
-def _check_record_sizes(buf: bytearray, header: BatchHeader, max_bytes: int) -> None:
+def _check_record_sizes(buf: Writable, header: BatchHeader, max_bytes: int) -> None:
     largest = max(walker.sizes(read_chunks(buf, header), header.count))
     if largest > max_bytes:
         raise KafkaError(
@@ -247,7 +248,7 @@ def _accepted_timestamps(rules: AppendRules, now_ms: int) -> tuple[int, int]:
 
 
 def _rewritten(
-    buf: bytearray, header: BatchHeader, codec: Codec, is_in_order: bool, rules: AppendRules
+    buf: Writable, header: BatchHeader, codec: Codec, is_in_order: bool, rules: AppendRules
 ) -> bytearray:
     """Recompresses the batch with `codec`, and renumbers its records if their offsets are not
     consecutive. Kafka does the same."""

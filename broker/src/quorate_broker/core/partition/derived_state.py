@@ -92,6 +92,8 @@ class DerivedState:
         self.marks = Marks()
         self.is_full = False
         """Whether a leader refuses the batches of unknown producers."""
+        self.forgotten = 0
+        """How many producers have expired or were shed so far."""
         self._settled = settled_index
         self._runs: list[tuple[int, int]] = []
         """The last and the first index of each run with producers that is not settled."""
@@ -272,13 +274,15 @@ class DerivedState:
         return self.count_producers() + (self._unapplied.estimate_len() if self._unapplied else 0)
 
     def shed_producers(self, index: int, keep: int) -> None:
-        """Packs the producers, and drops some while both tables together have more than `keep`.
-        Those with an entry after `index` or with an open transaction stay."""
+        """Drops some producers while both tables together have more than `keep`. Those with an
+        entry after `index` or with an open transaction stay."""
         sequences = self.sequences
-        keep_sequences = keep * len(sequences) // max(1, self.count_producers())
+        before = self.count_producers()
+        keep_sequences = keep * len(sequences) // max(1, before)
         in_transactions = {one.producer_id for one in self.transactions.list_open()}
         sequences.shed(index, keep_sequences, in_transactions)
         self.transactions.evict(min(index, self._settled), keep - keep_sequences)
+        self.forgotten += before - self.count_producers()
 
     def record_age(self, now_ms: int, after_ms: int) -> None:
         """See `ProducerTable.record_age`."""
@@ -295,6 +299,7 @@ class DerivedState:
         before = self.count_producers()
         sequences.expire(now_ms, after_ms)
         self.transactions.evict(sequences.old_index, keep=0)
+        self.forgotten += before - self.count_producers()
         return self.count_producers() < before
 
     def snapshot(self) -> bytes:

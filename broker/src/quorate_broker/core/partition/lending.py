@@ -59,6 +59,9 @@ NO_LINK_PAUSE_MS = 100
 MAX_JOB_DELAY_MS = 1_000
 """With write caching, a checkpoint waits until the extension has synced all entries that Python
 knows. If Python keeps asking for newer entries for this long, it recalls the loan instead."""
+MAX_BATCH_BYTES = 8 << 20
+"""Python appends a larger batch itself. The extension would copy it, and copy it again for a
+report."""
 READER_MS = 2_000
 """For this long after Python has read the log, the extension's reports include the complete
 batches, so that Python can cache them."""
@@ -109,6 +112,8 @@ class Loan:
     since_ms: int
     initial_bytes: int
     """The size of the active segment when the loan began."""
+    initial_forgotten: int
+    """`DerivedState.forgotten` when the loan began."""
     advice: Advice = field(default_factory=Advice)
     has_input: bool = False
     """Whether Python has called the extension since the last `end_turn`."""
@@ -167,6 +172,14 @@ class Lender:
         return max(self._paused_until_ms, again_ms if term == self._log.last_term else NEVER_MS)
 
     @property
+    def keeps_forgotten_producers(self) -> bool:
+        """Whether a new loan would free much memory. The extension forgets no producer."""
+        if self.loan is None:
+            return False
+        forgotten = self._derived.forgotten - self.loan.initial_forgotten
+        return forgotten > max(loan_spec.MAX_VOUCHED, self._derived.count_producers() // 4)
+
+    @property
     def appended_ms(self) -> int:
         """When Python last learned of an append."""
         return self._appended_ms
@@ -214,7 +227,7 @@ class Lender:
             return None
         self._log.is_lent = True
         raft.begin()
-        start = self._raft.now_ms, self._log.active_bytes
+        start = self._raft.now_ms, self._log.active_bytes, self._derived.forgotten
         self.loan = Loan(loan_id, offer, raft, links, self._log.settings, *start)
         self.end_turn()
         return self.loan
@@ -259,6 +272,9 @@ class Lender:
         """
         loan = self.loan
         if loan is None:
+            return None
+        if len(buf) > MAX_BATCH_BYTES:
+            self.recall()
             return None
         checked = loan_spec.vouch(self._derived, header.producer_id) if is_checked else None
         placed = loan.offer.borrower.append(loan.id, buf, checked)

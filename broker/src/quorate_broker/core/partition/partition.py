@@ -513,6 +513,10 @@ class Partition:
         """See `Replica.shed_producers`, which causes no work."""
         self._replica.shed_producers(index, keep)
 
+    def free_forgotten_producers(self) -> None:
+        if self.state.loan_keeps_forgotten_producers:
+            self._recall_loan()
+
     def refuse_new_producers(self, refuses: bool) -> None:
         if self.state.refuses_new_producers != refuses:
             self._feed(self._replica.refuse_new_producers, refuses)

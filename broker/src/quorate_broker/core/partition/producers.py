@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Container
-from itertools import chain, islice
+from itertools import islice
 from typing import Annotated, NamedTuple
 
 import msgspec
@@ -35,8 +35,9 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_PRODUCERS = 40_000
 """Bounds a table that replays a log. A running broker keeps fewer: see `producer_memory`."""
-PRODUCER_BYTES = 250
-"""The memory of a packed producer in one table."""
+PRODUCER_BYTES = 300
+"""The memory of a producer in one replica: about 180 bytes in its table, or in a summary that the
+table lacks, and 120 in the native extension's own table."""
 NO_EXPIRY_MS = 1 << 62
 _EVICTION_BATCH_SIZE = 1_000
 _AGES = 24
@@ -81,24 +82,25 @@ class Producer(NamedTuple):
         return (self.batches[-1].last_sequence + 1) % _SEQUENCES
 
 
+_LAST_INDEX = Written._fields.index("last_index")
 _Entry = tuple[int, int, Annotated[list[Written], msgspec.Meta(max_length=WINDOW)]]
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(_Entry)
+_plain_decoder = msgspec.msgpack.Decoder(tuple[int, int, list[list[int]]])
 _list_decoder = msgspec.msgpack.Decoder(list[msgspec.Raw])
 
 
 class ProducerTable:
     """Producers of one partition, least recently active first.
 
-    Producers without writes since the last snapshot stay in their encoded form. The encoded form
-    needs only a quarter of the memory, and the next snapshot can copy the bytes.
+    The table keeps each producer in its encoded form, which needs only a quarter of the memory, and
+    which a snapshot can copy.
     """
 
     def __init__(self, settled_index: int = -1, snapshot: bytes = b"") -> None:
         """Loads the table as of `settled_index`. Raises ValueError for an invalid snapshot."""
         self._packed: dict[int, bytes] = {}
-        self._unpacked: dict[int, Producer] = {}
-        self._undo: deque[tuple[int, int, Producer | None]] = deque()
+        self._undo: deque[tuple[int, int, bytes | None]] = deque()
         self._settled = settled_index
         self._ages: deque[tuple[int, int]] = deque()
         """Pairs of a time and the settled index at that time. They show how old a batch is."""
@@ -112,28 +114,26 @@ class ProducerTable:
         """Replace the table with a snapshot. After a ValueError the table is unchanged."""
         entries = _list_decoder.decode(snapshot) if snapshot else []
         self._packed = {_decoder.decode(entry)[0]: bytes(entry) for entry in entries}
-        self._unpacked.clear()
         self._undo.clear()
         self._settled = settled_index
         self._ages.clear()
         self._old_index = -1
 
     def __len__(self) -> int:
-        return len(self._packed) + len(self._unpacked)
+        return len(self._packed)
 
     def producers(self) -> dict[int, Producer]:
         """Returns all producers by id."""
-        packed = {number: _unpack(entry) for number, entry in self._packed.items()}
-        return packed | self._unpacked
+        return {number: _unpack(entry) for number, entry in self._packed.items()}
 
     def list_ids(self) -> list[int]:
         """The ids of all producers, the least recently active first."""
-        return [*self._packed, *self._unpacked]
+        return list(self._packed)
 
     def find(self, producer_id: int) -> Producer | None:
         """Returns the state of a producer, or None if it is unknown."""
         packed = self._packed.get(producer_id)
-        return self._unpacked.get(producer_id) if packed is None else _unpack(packed)
+        return None if packed is None else _unpack(packed)
 
     def check(self, header: BatchHeader) -> Written | None:
         """Returns the earlier batch that this batch duplicates, or None. Raises KafkaError."""
@@ -171,24 +171,21 @@ class ProducerTable:
         A snapshot from the leader may already include batches that this log receives later. Those
         batches are skipped.
         """
-        before = self.find(header.producer_id)
-        if before is not None and last_index <= _last_index(before):
-            return
-        self._packed.pop(header.producer_id, None)
-        self._unpacked.pop(header.producer_id, None)
-        written = Written(
-            header.base_sequence,
-            header.last_sequence,
-            base_offset,
-            base_offset + header.last_offset_delta,
-            last_index,
-        )
-        if before is None or before.epoch != header.producer_epoch:
-            batches: tuple[Written, ...] = (written,)
-        else:
-            batches = (*before.batches[1 - WINDOW :], written)
-        self._unpacked[header.producer_id] = Producer(header.producer_epoch, batches)
-        self._undo.append((last_index, header.producer_id, before))
+        producer_id = header.producer_id
+        before = self._packed.get(producer_id)
+        kept: list[list[int]] = []
+        if before is not None:
+            _, epoch, batches = _plain_decoder.decode(before)
+            if batches and last_index <= batches[-1][_LAST_INDEX]:
+                return
+            if epoch == header.producer_epoch:
+                kept = batches[1 - WINDOW :]
+            del self._packed[producer_id]
+        last_offset = base_offset + header.last_offset_delta
+        written = header.base_sequence, header.last_sequence, base_offset, last_offset, last_index
+        entry = producer_id, header.producer_epoch, (*kept, written)
+        self._packed[producer_id] = _encoder.encode(entry)
+        self._undo.append((last_index, producer_id, before))
 
     def rollback(self, index: int) -> None:
         """Undoes the batches after `index`, which were truncated from the log."""
@@ -196,9 +193,9 @@ class ProducerTable:
         undo = self._undo
         while undo and undo[-1][0] > index:
             _, producer_id, before = undo.pop()
-            del self._unpacked[producer_id]
+            del self._packed[producer_id]
             if before is not None:
-                self._unpacked[producer_id] = before
+                self._packed[producer_id] = before
 
     def settle(self, index: int) -> None:
         """Records that no entry up to `index` can be truncated any more."""
@@ -211,9 +208,8 @@ class ProducerTable:
         self._evict(index, keep=MAX_PRODUCERS)
 
     def shed(self, index: int, keep: int, spared: Container[int]) -> None:
-        """Packs the producers. If there are more than `keep`, drops some that are not `spared` and
-        have no batch after `index`."""
-        self._pack_except({producer_id for _, producer_id, _ in self._undo})
+        """If there are more than `keep` producers, drops some that are not `spared` and have no
+        batch after `index`."""
         before = len(self)
         self._evict(min(index, self._settled), keep, spared)
         self._shrink(before)
@@ -221,7 +217,6 @@ class ProducerTable:
     def _shrink(self, before: int) -> None:
         if 2 * len(self) < before:  # a dict does not shrink when its keys are deleted
             self._packed = dict(self._packed)
-            self._unpacked = dict(self._unpacked)
 
     @property
     def old_index(self) -> int:
@@ -257,18 +252,9 @@ class ProducerTable:
 
     def snapshot(self) -> bytes:
         """Returns the encoded table as of the settled index."""
-        settled: dict[int, Producer | None] = {}
-        for _, producer_id, before in reversed(self._undo):
-            settled[producer_id] = before
-        self._pack_except(settled)
-        earlier = ((producer_id, settled[producer_id]) for producer_id in self._unpacked)
-        unsettled = [_pack(producer_id, before) for producer_id, before in earlier if before]
-        return _encoder.encode([msgspec.Raw(each) for each in (*self._packed.values(), *unsettled)])
-
-    def _pack_except(self, unsettled: Container[int]) -> None:
-        for producer_id in list(self._unpacked):
-            if producer_id not in unsettled:
-                self._packed[producer_id] = _pack(producer_id, self._unpacked.pop(producer_id))
+        earlier = {producer_id: before for _, producer_id, before in reversed(self._undo)}
+        settled = (self._packed | earlier).values()
+        return _encoder.encode([msgspec.Raw(entry) for entry in settled if entry is not None])
 
     def _evict(self, index: int, keep: int, spared: Container[int] = ()) -> None:
         """Evicts some of the least recently active producers that have no batch after `index`.
@@ -278,17 +264,11 @@ class ProducerTable:
         surplus = max(0, min(len(self) - keep, _EVICTION_BATCH_SIZE))
         if not surplus:
             return
-        candidates = (one for one in chain(self._packed, self._unpacked) if one not in spared)
+        candidates = (number for number in self._packed if number not in spared)
         for producer_id in list(islice(candidates, surplus)):
-            producer = self.find(producer_id)
-            if producer is None or _last_index(producer) > index:
+            if _last_index(_unpack(self._packed[producer_id])) > index:
                 return
-            if self._packed.pop(producer_id, None) is None:
-                del self._unpacked[producer_id]
-
-
-def _pack(producer_id: int, producer: Producer) -> bytes:
-    return _encoder.encode((producer_id, producer.epoch, producer.batches))
+            del self._packed[producer_id]
 
 
 def _unpack(entry: bytes) -> Producer:

@@ -327,6 +327,10 @@ class ReplicaState:
         return self._lender.loan
 
     @property
+    def loan_keeps_forgotten_producers(self) -> bool:
+        return self._lender.keeps_forgotten_producers
+
+    @property
     def writing_loan(self) -> int | None:
         """The id of an ended loan whose last write is still running, or None."""
         return self._lender.writing_loan

@@ -24,7 +24,7 @@ STEP = 2_000
 """The number of records between two calls of `pause`. Walking over that many records takes one or
 two milliseconds."""
 
-Chunk = bytes | bytearray
+Chunk = bytes | bytearray | memoryview
 
 
 class InvalidRecordError(RecordError):

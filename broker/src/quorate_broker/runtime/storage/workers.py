@@ -119,3 +119,4 @@ def _run_worker(queued: queue.SimpleQueue[Work | None]) -> None:
         except BaseException:
             log.critical("Unexpected error in a disk job, the broker exits", exc_info=True)
             os._exit(EXIT_BROKEN)
+        del work  # an idle thread would otherwise keep the batches of its last job in memory

@@ -68,6 +68,19 @@ async def test_responses_shrink_while_readers_stall_and_grow_when_they_leave() -
         await until(lambda: node.response_memory.used_bytes == 0)
 
 
+async def test_a_large_batch_counts_in_full_until_its_last_byte_is_sent() -> None:
+    node = StubNode()
+    node.topic("t")
+    (partition,) = node.partitions.values()
+    partition.write(bytes(3 * MIB))
+    async with serving(node) as server:
+        client = await stall(server)
+        node.response_memory.recount()
+        assert node.response_memory.used_bytes > 3 * MIB
+        client.writer.transport.abort()
+        await until(lambda: node.response_memory.used_bytes == 0)
+
+
 async def test_without_memory_only_a_consumer_near_the_end_gets_records() -> None:
     node = make_node(16 * MIB)
     async with serving(node) as server:

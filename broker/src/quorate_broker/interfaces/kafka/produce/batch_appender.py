@@ -34,6 +34,7 @@ from quorate_broker.interfaces.kafka.produce.record_check import (
     describe_client,
 )
 from quorate_broker.interfaces.kafka.topics import lookup, mirrored
+from quorate_broker.shared import long_frames
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -125,7 +126,7 @@ class ValidatingAppender:
             _require_in_sync(context, topic, index, view)
         try:
             admission.check_size(len(records), rules)
-            own = bytearray(records)
+            own = long_frames.keep(records)
             admitted = admission.admit_cheap(own, rules, now_ms)
         except KafkaError as error:
             _note_refusal(view, error)
@@ -187,7 +188,7 @@ class ValidatingAppender:
         return rules
 
     def _check(
-        self, own: bytearray, rules: AppendRules, now_ms: int, admitted: Admitted | None
+        self, own: admission.Writable, rules: AppendRules, now_ms: int, admitted: Admitted | None
     ) -> asyncio.Future[Admitted]:
         if admitted is None:
             return self._run_in_thread(lambda: admission.admit(own, rules, now_ms, pause=_pause))

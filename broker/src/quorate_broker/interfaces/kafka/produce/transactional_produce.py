@@ -25,6 +25,7 @@ from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import produce
 from quorate_broker.interfaces.kafka.context import Call, Context, Immediate, Result
 from quorate_broker.interfaces.kafka.topics import lookup
+from quorate_broker.shared import long_frames
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 ADDS_SINCE_VERSION = 12
@@ -153,7 +154,7 @@ def copy_records(request: produce.ProduceRequest) -> int:
                 assert isinstance(partition_data.records, memoryview), (
                     "records must be a memoryview"
                 )
-                partition_data.records = memoryview(bytes(partition_data.records))
+                partition_data.records = memoryview(long_frames.keep(partition_data.records))
                 size += len(partition_data.records)
     return size
 

@@ -46,6 +46,12 @@ class BufferCharge:
         self._budget.overdraw(more := self._find_missing(self._buffer.capacity))
         self._charged += more
 
+    def consume_frame(self) -> None:
+        """Drop the frame of a request that has started. A long frame takes its buffer along."""
+        self._buffer.consume()
+        if not self._buffer.capacity:
+            self.trim()
+
     def trim(self) -> None:
         """Return the unused part of the buffer to the budget."""
         capacity = max(self._buffer.unread, BASE_BYTES)
@@ -57,7 +63,9 @@ class BufferCharge:
             self._budget.release(surplus)
 
     def release_if_empty(self) -> None:
-        if self._buffer.capacity and not self._buffer.unread and not self.is_waiting:
+        if (self._buffer.capacity or self._charged) and not (
+            self._buffer.unread or self.is_waiting
+        ):
             self._buffer.shrink()
             charged = self._charged
             self._charged = 0

@@ -80,6 +80,8 @@ class Connection(asyncio.BufferedProtocol):
         self._slots: deque[Slot] = deque()
         self._out: list[Any] = []
         self._out_bytes = 0
+        self._longest_bytes = 0
+        """The longest unsent buffer, whose memory stays until its last byte is sent."""
         self._memory = server.context.response_memory
         self.client_id = ""
         self.used_ms = 0
@@ -359,7 +361,7 @@ class Connection(asyncio.BufferedProtocol):
                 self._timer.measure(self._start, frame)
                 if self._is_deferred:
                     break
-                self._received.consume()
+                self._charge.consume_frame()
         except (receive_buffer.FrameError, WireError, NotAuthenticated) as error:
             is_valid = isinstance(error, NotAuthenticated)
             kind = "connection closed" if is_valid else "invalid request, connection closed"
@@ -722,6 +724,8 @@ class Connection(asyncio.BufferedProtocol):
         if self._out:
             is_counted = self._out_bytes >= _COUNTED_BYTES
             out = self._out
+            if is_counted:
+                self._longest_bytes = max(self._longest_bytes, *map(len, out))
             self._out = []
             self._out = writing.write_until(
                 self._transport, out, lambda: self._writing_paused and not self._closed
@@ -736,7 +740,11 @@ class Connection(asyncio.BufferedProtocol):
 
     def _measure_unsent(self) -> int:
         size = self._transport.get_write_buffer_size()
-        return size if self._transport.is_closing() else size + self._out_bytes
+        if not self._transport.is_closing():
+            size += self._out_bytes
+        if not size:
+            self._longest_bytes = 0
+        return max(size, self._longest_bytes)
 
     # -------------------------------------------------------------------------- flow and memory
 

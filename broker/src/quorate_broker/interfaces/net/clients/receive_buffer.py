@@ -4,15 +4,17 @@
     0      start           end      capacity
 
 The buffer is reused for every frame. A frame is a view into the buffer that is valid until the next
-call of `space`, so data that is needed for longer must be copied. The buffer starts small (there
-may be thousands of idle connections), grows to the size of a long frame, and is released by
-`shrink`. The length of a frame is checked before memory is allocated for it. Next:
+call of `space`, so data that is needed for longer must pass through `long_frames.keep`. The buffer
+starts small (there may be thousands of idle connections), grows to the size of a long frame, and is
+released by `shrink`. The length of a frame is checked before memory is allocated for it. Next:
 `buffer_charge`, which charges the buffer's size to the memory budget.
 """
 
 from __future__ import annotations
 
 import struct
+
+from quorate_broker.shared import long_frames
 
 BASE_BYTES = 8 * 1024
 """The buffer size that every connection may hold without charging the memory budget."""
@@ -78,6 +80,8 @@ class ReceiveBuffer:
     def preferred(self) -> int:
         """The capacity that suits this connection's traffic. It is at least `required`."""
         required = self.required()
+        if required >= long_frames.LEAST_BYTES:
+            return required
         if required > CHUNK_BYTES:
             # Consecutive frames have similar sizes. Without headroom, each frame needs a new
             # buffer.
@@ -89,7 +93,8 @@ class ReceiveBuffer:
     def resize(self, capacity: int) -> None:
         """Move the unread bytes into a new buffer of that capacity."""
         assert capacity >= self.unread
-        fresh = bytearray(capacity)
+        is_for_one_frame = capacity == self.wanted >= long_frames.LEAST_BYTES
+        fresh = long_frames.LongFrame(capacity) if is_for_one_frame else bytearray(capacity)
         unread = self.unread
         fresh[:unread] = self._view[self._start : self._end]
         self._set(fresh)
@@ -147,6 +152,8 @@ class ReceiveBuffer:
         assert self._start <= self._end
         self.wanted = 0
         self.frames += 1
+        if isinstance(self._buffer, long_frames.LongFrame):
+            self.shrink()
 
     def copy_unread(self) -> bytes:
         return bytes(self._view[self._start : self._end])
