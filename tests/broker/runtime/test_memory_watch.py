@@ -7,6 +7,7 @@ import pytest
 
 from quorate_broker.core.groups.group_memory import GroupMemory
 from quorate_broker.core.metadata.conditions import Conditions
+from quorate_broker.core.partition.producers import PRODUCER_BYTES
 from quorate_broker.interfaces.kafka.fetch.fetch_sessions import FetchSessions
 from quorate_broker.interfaces.kafka.response_memory import Holder, ResponseMemory
 from quorate_broker.interfaces.net.clients.server import ClientMemory
@@ -47,18 +48,19 @@ def test_requests_and_responses_get_parts_of_what_the_rest_of_the_process_leaves
         broker.look(resident_mib)
         limits.append(broker.responses.limit_bytes // MIB)
         assert broker.uses.clients.requests.limit == broker.responses.limit_bytes
-    assert limits == [187, 12, 8, 187]
+    assert limits == [162, 8, 8, 162]
 
 
 @pytest.mark.parametrize(
     ("resident_mib", "expected_mib"),
-    [(100, [60, 20, 20]), (177, [30, 15, 15]), (240, [30, 10, 10])],
+    [(90, [60, 20, 20]), (139, [30, 15, 15]), (240, [30, 5, 5])],
 )
 def test_the_state_of_clients_gives_way_to_partitions_and_schemas(resident_mib, expected_mib):
     broker = Broker(256)
     broker.look(resident_mib)
     uses = broker.uses
-    limits = uses.clients.connection_bytes, uses.groups.limit_bytes, uses.producers.most * 250
+    producer_bytes = uses.producers.most * PRODUCER_BYTES
+    limits = uses.clients.connection_bytes, uses.groups.limit_bytes, producer_bytes
     assert [round(one / MIB) for one in limits] == expected_mib
 
 
@@ -104,6 +106,19 @@ def test_free_memory_is_returned_once_after_the_readers_have_left():
     assert broker.look(120, 30) == 0
     broker.responses.release("reader")
     assert broker.look(120, 30) == 1
+
+
+def test_while_memory_is_scarce_a_small_growth_returns_free_memory_at_once():
+    broker = Broker(256)
+    assert [broker.look(mib, 3) for mib in (140, 145, 160, 162, 166)] == [0, 0, 1, 0, 1]
+
+
+def test_the_limit_bounds_schemas_and_the_heaps_of_the_c_library():
+    budgets = [MemoryBudget(mib * MIB) for mib in (128, 256, 1024)]
+    assert [budget.heaps() for budget in budgets] == [1, 1, 7]
+    assert [budget.registry_bytes(Settings()) // MIB for budget in budgets] == [8, 40, 128]
+    chosen = dataclasses.replace(Settings(), registry_max_bytes=99 * MIB)
+    assert budgets[0].registry_bytes(chosen) == 99 * MIB
 
 
 def test_the_limit_bounds_requests_transactional_ids_and_native_buffers():

@@ -113,7 +113,7 @@ async def run(  # noqa: PLR0913 - one argument per dependency
     limit_bytes = dynamic_config.file.memory_limit_bytes or memory.read_limit()
     collector = Collector(limit_bytes) if owns_process else None
     if owns_process and limit_bytes:
-        portability.free_large_blocks_at_once()
+        portability.limit_free_memory(memory.MemoryBudget(limit_bytes).heaps())
     log.info("Data path: %s", native.describe(dynamic_config.file.native_enable))
     while True:
         environment = system_environment(dynamic_config.file, clock, source, disk or OsDisk())

@@ -37,12 +37,17 @@ TRIM_LOOKS = 10
 TRIM_BYTES = 16 << 20
 """Free memory is returned after the process has grown by this much, and its traffic has ebbed.
 Returning it under load would only cost page faults."""
+SCARCE_TRIM_BYTES = 4 << 20
+"""While memory is scarce, a smaller change is enough. Free memory would displace clients."""
 RESPONSES = "responses"
 REQUESTS = "requests"
 CONNECTIONS = "connections"
 GROUPS = "groups"
 PRODUCERS = "producers"
 OTHER = "other"
+_CERTAIN_PARTS = {CONNECTIONS: 2, GROUPS: 4, PRODUCERS: 4}
+"""Each kind keeps this part of its share in a full process. Groups and producers may exceed their
+limits by half, and stay after their clients have left."""
 _NAME_LENGTH = 100
 
 
@@ -117,7 +122,8 @@ class MemoryWatch:
         uses = self._uses
 
         def fit(kind: str, share: int) -> int:
-            return self._budget.fit_state(share, kinds[kind], other_bytes)
+            least = share // _CERTAIN_PARTS[kind]
+            return self._budget.fit_state(share, kinds[kind], other_bytes, least)
 
         def hold(kind: str, share: int) -> int:
             return max(fit(kind, share), min(kinds[kind], share))
@@ -141,13 +147,17 @@ class MemoryWatch:
         self._untrimmed_looks += 1
         self._least_bytes = min(self._least_bytes or resident, resident)
         self._most_traffic_bytes = max(self._most_traffic_bytes, traffic_bytes)
-        has_grown = resident - self._least_bytes >= TRIM_BYTES
-        has_ebbed = 2 * traffic_bytes <= self._most_traffic_bytes
-        has_freed = self._most_traffic_bytes - traffic_bytes >= TRIM_BYTES
-        is_worth_it = has_ebbed and (has_grown or has_freed) and self._untrimmed_looks >= TRIM_LOOKS
-        if not (is_worth_it or is_full):
+        changed_bytes = max(resident - self._least_bytes, self._most_traffic_bytes - traffic_bytes)
+        if self._budget.is_scarce(resident):
+            is_due = is_full or changed_bytes >= SCARCE_TRIM_BYTES
+        else:
+            has_ebbed = 2 * traffic_bytes <= self._most_traffic_bytes
+            is_due = has_ebbed and changed_bytes >= TRIM_BYTES
+            is_due &= self._untrimmed_looks >= TRIM_LOOKS
+        if not is_due:
             return False
-        self._untrimmed_looks = self._least_bytes = self._most_traffic_bytes = 0
+        self._untrimmed_looks = self._least_bytes = 0
+        self._most_traffic_bytes = traffic_bytes
         return True
 
     def _report(self, kinds: Mapping[str, int], kind: str) -> None:

@@ -40,6 +40,7 @@ _FS_IOC_GETVERSION = 0x80087601
 _PR_SET_PDEATHSIG = 1
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
+_M_ARENA_MAX = -8
 _LARGE_BLOCK_BYTES = 4 << 20
 _MACOS_OPEN_MAX = 10_240
 _SIOCOUTQ = 0x5411
@@ -329,10 +330,15 @@ def return_free_memory() -> None:
         _LIBC.malloc_trim(0)
 
 
-def free_large_blocks_at_once() -> None:
-    """After glibc has seen a large block freed, each thread's heap keeps twice that size, up to
-    64 MiB. This call fixes both sizes, so that the memory of a large message returns at once."""
+def limit_free_memory(heaps: int) -> None:
+    """Bound the memory that glibc keeps after it was freed. Call it before threads are started.
+
+    By default, each thread has a heap whose free memory no other thread can use, and whose end
+    `return_free_memory` does not reach. After glibc has seen a large block freed, that end keeps
+    twice its size, up to 64 MiB. With fixed sizes, the memory of a large message returns at once.
+    """
     if IS_LINUX and hasattr(_LIBC, "malloc_trim"):
+        _LIBC.mallopt(_M_ARENA_MAX, heaps)
         _LIBC.mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
         _LIBC.mallopt(_M_TRIM_THRESHOLD, 2 * _LARGE_BLOCK_BYTES)
 

@@ -306,7 +306,8 @@ async def test_metadata_and_rules_are_part_of_a_schema_and_are_inherited(r: Regi
 
 @on_brokers(1, "registry.max.bytes=1024")
 async def test_a_full_registry_accepts_only_known_schemas_and_deletions(r: Registry) -> None:
-    assert [await r.register("a", one) for one in (V1, V2, V1)] == [1, 42205, 1]
+    long = avro(n="int", note=("string", "x" * 500))
+    assert [await r.register("a", schema) for schema in (long, V2, long)] == [1, 42205, 1]
     assert "registry.max.bytes" in r.message
     await r.purge("a")
     assert await r.register("a", V2) == 2

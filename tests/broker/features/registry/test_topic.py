@@ -108,7 +108,8 @@ async def test_compaction_does_not_change_the_state(r: Registry) -> None:
             case _:
                 await r.register(subject, avro(n=("int", dice.randrange(6))))
         whole, compacted = replay(r, compacts=False), replay(r, compacts=True)
-        for name in ("_versions", "configs", "highest_ids", "size_bytes"):
+        assert whole.by_subject._groups == compacted.by_subject._groups
+        for name in ("configs", "highest_ids", "size_bytes"):
             assert getattr(whole, name) == getattr(compacted, name)
 
 

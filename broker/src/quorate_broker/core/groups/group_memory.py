@@ -17,8 +17,9 @@ from quorate_broker.shared.families import find_family
 DEFAULT_BYTES = 1 << 30
 GROUP_BYTES = 2_000
 """The memory of a group without members and offsets."""
-OFFSET_BYTES = 350
-"""The memory of a committed offset, without its metadata."""
+OFFSET_BYTES = 250
+"""The memory of a committed offset, without its metadata. It takes 180 bytes if other groups read
+the same partition, and 300 otherwise."""
 _LARGE_PARTS = 16
 
 

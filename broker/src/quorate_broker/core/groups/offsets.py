@@ -7,6 +7,7 @@ without joining it. Next: `coordinator`.
 
 from __future__ import annotations
 
+import functools
 import uuid
 from collections.abc import Container, Iterable, Iterator, Mapping
 
@@ -30,6 +31,7 @@ MANY_OFFSETS = 64
 MANY_REWRITE_MS = 30_000
 """The same for a group member that commits so many offsets. A new coordinator has to replay each
 record."""
+_SHARED_PARTITIONS = 4_096
 
 
 class Offsets:
@@ -72,7 +74,7 @@ class Offsets:
         where = (key.topic, key.partition)
         before = kept.get(where)
         if value is not None:
-            kept[where] = value
+            kept[where if before is not None else _share(where)] = value
         else:
             kept.pop(where, None)
         if not kept:
@@ -93,6 +95,12 @@ class Offsets:
             del readers[group_id]
         if not readers:
             del self._readers[value.topic_id.int]
+
+
+@functools.lru_cache(maxsize=_SHARED_PARTITIONS)
+def _share(where: Partition) -> Partition:
+    """Lets the groups that read a partition share its key, a third of an offset's memory."""
+    return where
 
 
 def _measure(value: OffsetValue | None) -> int:

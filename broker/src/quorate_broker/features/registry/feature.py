@@ -76,5 +76,6 @@ class RegistryFeature(Feature):
             parts.quota_manager,
             parts.clock,
             lambda: parts.settings,
+            lambda: parts.memory.registry_bytes(parts.settings),
         )
         return Service(ports, self.loader.statistics)

@@ -13,6 +13,7 @@ Compaction compares the bytes of keys, so the order of a key's fields is fixed. 
 from __future__ import annotations
 
 import enum
+import sys
 import uuid
 from typing import Annotated, NamedTuple
 
@@ -127,6 +128,8 @@ class Version(msgspec.Struct, frozen=True, gc=False):
     other_guids: tuple[str, ...] = ()
     """The GUIDs that Confluent's registry or an earlier version of Quorate gave to this schema."""
     timestamp_ms: int | None = None
+    value_bytes: int = 0
+    """The size of the record's value."""
 
     @classmethod
     def decode(cls, key: Key, value: bytes, timestamp_ms: int | None) -> Version:
@@ -143,8 +146,10 @@ class Version(msgspec.Struct, frozen=True, gc=False):
             known.append(content.compute_guid())
         guid, *others = dict.fromkeys(filter(None, known))
         unknown = {name: raw.copy() for name, raw in fields.items() if name not in _KNOWN} or None
-        place = key.subject, key.version or 0, found.id
-        return cls(*place, guid, content, found.deleted, unknown, tuple(others), timestamp_ms)
+        place = sys.intern(key.subject), key.version or 0, found.id
+        return cls(
+            *place, guid, content, found.deleted, unknown, tuple(others), timestamp_ms, len(value)
+        )
 
     @property
     def key(self) -> Key:

@@ -56,6 +56,7 @@ class Ports:
     quotas: QuotaManager
     clock: Clock
     settings: Callable[[], config.Settings]
+    max_bytes: Callable[[], int]
 
 
 class Service:
@@ -168,11 +169,11 @@ class Service:
 
     def _encode(self, change: Change) -> list[Record]:
         state = self.store.state
-        limit = self._ports.settings().registry_max_bytes
+        limit = self._ports.max_bytes()
         if change.grows and state.size_bytes >= limit:
             raise RegistryError(
                 Code.NOT_PERMITTED,
                 f"The registry is full with {state.size_bytes} bytes: delete unused subjects "
-                f"permanently, or raise registry.max.bytes, which is {limit}",
+                f"permanently, or set registry.max.bytes above the present limit of {limit}",
             )
         return state.encode(change.entries)

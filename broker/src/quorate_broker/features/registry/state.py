@@ -6,7 +6,7 @@ a record parses no schema. This module performs no I/O. Read next: `store`, whic
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from operator import attrgetter
 from typing import Generic, TypeVar
 
@@ -19,16 +19,17 @@ from quorate_broker.features.registry.records import Config, Entry, Key, KeyType
 K = TypeVar("K", bound=Hashable)
 
 DEFAULT_CONFIG = Config(compatibility_level="BACKWARD")
-OVERHEAD_BYTES = 1_500
-"""The approximate memory for the objects and index entries of one record."""
+OVERHEAD_BYTES = 700
+"""The memory for the objects and index entries of one record, beyond the size of its value."""
 
 
 class Index(Generic[K]):
-    """Groups versions by a key."""
+    """Groups versions by a key. `place` tells the versions of one group apart."""
 
-    def __init__(self) -> None:
-        self._groups: dict[K, dict[Key, Version] | tuple[Key, Version]] = {}
-        """Most groups have one version, for which a pair takes a quarter of a dict's memory."""
+    def __init__(self, place: Callable[[Version], Hashable] = attrgetter("key")) -> None:
+        self._place = place
+        self._groups: dict[K, dict[Hashable, Version] | Version] = {}
+        """Most groups have one version, which needs no dict."""
 
     def __len__(self) -> int:
         return len(self._groups)
@@ -41,26 +42,33 @@ class Index(Generic[K]):
 
     def __getitem__(self, key: K) -> Iterable[Version]:
         group = self._groups.get(key, {})
-        return group.values() if isinstance(group, dict) else group[1:]
+        return group.values() if isinstance(group, dict) else (group,)
 
-    def update(self, key: K, place: Key, version: Version | None) -> None:
-        before = self._groups.get(key, {})
-        group = before if isinstance(before, dict) else dict([before])
-        if version is None:
-            del group[place]
+    def find(self, key: K, place: Hashable) -> Version | None:
+        return self._open(key).get(place)
+
+    def update(self, key: K, version: Version, is_kept: bool) -> None:
+        """Adds or removes a version."""
+        group = self._open(key)
+        if is_kept:
+            group[self._place(version)] = version
         else:
-            group[place] = version
+            del group[self._place(version)]
         if not group:
             del self._groups[key]
         else:
-            self._groups[key] = group if len(group) > 1 else group.popitem()
+            self._groups[key] = group if len(group) > 1 else group.popitem()[1]
+
+    def _open(self, key: K) -> dict[Hashable, Version]:
+        group = self._groups.get(key, {})
+        return group if isinstance(group, dict) else {self._place(group): group}
 
 
 class State:
     """All subjects, configurations and modes. The indexes include soft-deleted versions."""
 
     def __init__(self) -> None:
-        self.by_subject: Index[str] = Index()
+        self.by_subject: Index[str] = Index(attrgetter("number"))
         self.by_id: Index[tuple[str, int]] = Index()
         """The versions by context and id."""
         self.by_guid: Index[str] = Index()
@@ -72,10 +80,10 @@ class State:
         self.highest_ids: dict[str, int] = {}
         """For each context, the highest id that was ever used."""
         self.size_bytes = 0
-        self._versions: dict[Key, Version] = {}
         self._ordered: dict[str, list[Version]] = {}
         """The versions of each subject that was read since its last change, the oldest first."""
         self._sizes: dict[Key, int] = {}
+        """The sizes of the configurations and modes."""
         self._kept_ids: dict[str, int] = {}
         """For each context, the id in its NOOP record."""
         self._spellings: dict[Key, set[bytes]] = {}
@@ -89,7 +97,7 @@ class State:
         if number == records.LATEST:
             latest = reversed(self._order(subject))
             return next((one for one in latest if with_deleted or not one.is_deleted), None)
-        found = self._versions.get(Key(KeyType.SCHEMA, subject, number))
+        found = self.by_subject.find(subject, number)
         return found if found and (with_deleted or not found.is_deleted) else None
 
     def versions(self, subject: str, with_deleted: bool = False) -> list[Version]:
@@ -174,7 +182,8 @@ class State:
                 if value:
                     self._apply_event(key.keytype, subject, value)
                 return
-        self._resize(key, len(value) + OVERHEAD_BYTES if value else 0)
+        if key.keytype != KeyType.SCHEMA:
+            self._resize(key, len(value) + OVERHEAD_BYTES if value else 0)
         if record.key and record.key != key.encode():
             spellings = self._spellings.setdefault(key, set())
             (spellings.add if value else spellings.discard)(record.key)
@@ -193,30 +202,30 @@ class State:
             ]:
                 if version.is_deleted:
                     self._put(version.key, None)
-                    self._resize(version.key, 0)
         elif (keytype, name) == (KeyType.NOOP, records.HIGHEST_ID):
             self._kept_ids[context] = msgspec.json.decode(value, type=records.HighestIdValue).id
             self._use_id(context, self._kept_ids[context])
 
     def _put(self, key: Key, version: Version | None) -> None:
-        if old := self._versions.pop(key, None):
-            self._index(key, old, None)
+        if old := self.by_subject.find(key.subject or "", key.version):
+            self._index(old, is_kept=False)
+            self.size_bytes -= old.value_bytes + OVERHEAD_BYTES
         if version is not None:
-            self._versions[key] = version
-            self._index(key, version, version)
+            self._index(version, is_kept=True)
+            self.size_bytes += version.value_bytes + OVERHEAD_BYTES
             self._use_id(names.context_of(version.subject), version.id)
 
-    def _index(self, key: Key, version: Version, value: Version | None) -> None:
+    def _index(self, version: Version, is_kept: bool) -> None:
         context = names.context_of(version.subject)
         references = version.content.references or ()
         self._ordered.pop(version.subject, None)
-        self.by_subject.update(version.subject, key, value)
-        self.by_id.update((context, version.id), key, value)
-        self.by_guid.update(version.guid, key, value)
+        self.by_subject.update(version.subject, version, is_kept)
+        self.by_id.update((context, version.id), version, is_kept)
+        self.by_guid.update(version.guid, version, is_kept)
         for guid in version.other_guids:
-            self.by_other_guid.update(guid, key, value)
+            self.by_other_guid.update(guid, version, is_kept)
         for target in {(names.qualify(one.subject, context), one.version) for one in references}:
-            self.referrers.update(Key(KeyType.SCHEMA, *target), key, value)
+            self.referrers.update(Key(KeyType.SCHEMA, *target), version, is_kept)
 
     def _use_id(self, context: str, schema_id: int) -> None:
         self.highest_ids[context] = max(self.highest_ids.get(context, 0), schema_id)

@@ -25,6 +25,7 @@ CACHE_BYTES = 64 << 20
 """The size of the cache if the broker has enough memory."""
 OVERHEAD_BYTES = 1_000
 NAME_OVERHEAD_BYTES = 200
+"""A record name takes 135 bytes beyond its text with a path of two steps, and 8 for each more."""
 
 
 class RunInThread(Protocol):

@@ -3,8 +3,8 @@
 Each kind may take a share of what the limit leaves beyond `BASE_BYTES`. The shares add up to more
 than that, because they are seldom all in use. So `memory_watch` measures the whole process, and
 gives traffic, native buffers and the log cache only their parts of what the rest has left. For
-connections, groups and producers, only half of the share is certain. These halves, the other shares
-of clients' state and the least sizes of the buffers fit into a limit of 256 MiB together.
+connections, groups and producers, only a part of the share is certain. These parts, the other
+shares and the least sizes of the buffers fit into a limit of 256 MiB together.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ _MIN_CACHE_BYTES = 4 << 20
 _OBJECT_DIVISOR = 32
 _CACHE_DIVISOR = 8
 _KEY_MAP_DIVISOR = 4
+_REGISTRY_DIVISOR = 4
 _DOWNLOAD_BYTES = 64 << 20
 """The share of one download. A backup may come from a broker that wrote full-size objects."""
 _TRAFFIC_DIVISOR = 4
@@ -45,10 +46,15 @@ _MIN_IDS = 5_000
 """A coordinator needs an id for each running producer, whatever the memory is."""
 _NATIVE_BYTES = 96 << 20
 """The most that a thread of the native extension keeps in one kind of buffer."""
+_BYTES_PER_HEAP = 128 << 20
+"""Each heap may keep 8 MiB of free memory, which is a sixteenth of this."""
 USABLE_SHARE = 0.85
 """The rest of the limit is for the kernel's socket buffers, and for sudden growth."""
-_STATE_SHARE = 0.75
-"""Clients' state stops growing here, which leaves room for the least sizes of the buffers."""
+_TRAFFIC_SHARE = 0.75
+"""Buffers shrink to their least sizes as the rest of the process approaches this share."""
+_STATE_SHARE = 0.6
+"""Clients' state stops growing here. With 256 MiB, that leaves room for the least sizes of the
+buffers, and for one request and one response of 20 MB, which may exceed their budgets."""
 _DEFAULTS = Settings()
 
 
@@ -76,6 +82,10 @@ class MemoryBudget:
         if not self.limit_bytes or settings.max_connections != _DEFAULTS.max_connections:
             return sys.maxsize
         return max(_MIN_TRAFFIC_BYTES, (self.limit_bytes - BASE_BYTES) // 8 * _CONNECTION_EIGHTHS)
+
+    def heaps(self) -> int:
+        """The heaps of the C library, which the threads share."""
+        return max(1, (self.limit_bytes - BASE_BYTES) // _BYTES_PER_HEAP)
 
     def handshakes(self) -> int:
         """The TLS handshakes in progress on one listener."""
@@ -118,6 +128,11 @@ class MemoryBudget:
         """The compiled schemas with which records are checked."""
         return self._share(usual, _OBJECT_DIVISOR, _MIN_CACHE_BYTES)
 
+    def registry_bytes(self, settings: Settings) -> int:
+        """The size at which the registry refuses new schemas."""
+        default = _DEFAULTS.registry_max_bytes
+        return self.cache_bytes(settings.registry_max_bytes, default, _REGISTRY_DIVISOR)
+
     def log_cache_bytes(self, settings: Settings, other_bytes: int = 0) -> int:
         if settings.log_cache_bytes != _DEFAULTS.log_cache_bytes:
             return settings.log_cache_bytes
@@ -132,19 +147,23 @@ class MemoryBudget:
         default = _DEFAULTS.log_cleaner_dedupe_buffer_size
         return self.cache_bytes(settings.log_cleaner_dedupe_buffer_size, default, _KEY_MAP_DIVISOR)
 
-    def fit_state(self, share: int, used: int, other_bytes: int) -> int:
+    def is_scarce(self, resident_bytes: int) -> bool:
+        """Whether clients' state has to give way to a process of this size."""
+        return 0 < self.limit_bytes * _STATE_SHARE <= resident_bytes
+
+    def fit_state(self, share: int, used: int, other_bytes: int, least: int) -> int:
         """The limit of a kind of state that takes `used` of the process's `other_bytes`."""
         if not self.limit_bytes:
             return share
         left = int(self.limit_bytes * _STATE_SHARE) - other_bytes
-        return min(share, max(share // 2, _MIN_TRAFFIC_BYTES, used + left))
+        return min(share, max(least, _MIN_CACHE_BYTES, used + left))
 
     def _leave(self, usual: int, divisor: int, least: int, other_bytes: int) -> int:
         """A share that shrinks when the rest of the process takes `other_bytes`."""
         share = self._share(usual, divisor, least)
         if not self.limit_bytes:
             return share
-        left = int(self.limit_bytes * USABLE_SHARE) - other_bytes
+        left = int(self.limit_bytes * _TRAFFIC_SHARE) - other_bytes
         return max(least, min(share, left // divisor))
 
     def _share(self, usual: int, divisor: int, least: int) -> int:
