@@ -42,6 +42,7 @@ from quorate_testkit.waiting import holds
 SEEDS = 300
 NOT_DRAWN = {
     "backup plan": "it needs no cluster, and each simulated restore makes the same plan",
+    "retired": "the advice deletes; the others need damage or a fork: test_retired_files.py",
     "schemas copy": "needs a second registry: the layer combined",
     "transactions describe": "it reads a part of what `transactions list` reads",
     "transactions abort": "needs the auditor's transaction: the layer combined",
@@ -255,6 +256,39 @@ def test_a_later_snapshot_of_an_idle_cluster_rejoins_unless_its_logs_have_moved(
     assert "step: recover" not in outcome.seen
 
 
+@pytest.mark.parametrize("writes", ["nothing", "its own topic", "just before the power cut"])
+def test_a_disk_rejoins_after_its_own_older_snapshot_unless_any_log_has_moved(writes) -> None:
+    async def restore(admin: Administrator) -> None:
+        site = admin.site
+        await admin.settle()
+        name = await machine_tasks.create_single(admin, site.servers[1])
+        await advance(8)
+        old = {i: one.disk.snapshot() for i, one in site.servers.items()}
+        if writes == "its own topic":
+            await admin.applications.write(name)
+        await advance(6)
+        if writes == "just before the power cut":
+            claim = site.servers[1].disk.content("/data/progress")
+            await admin.applications.write(name)
+            assert site.servers[1].disk.content("/data/progress") == claim
+        for server in site.servers.values():
+            server.power_cut()
+            server.is_enabled = False
+        new = {i: one.disk for i, one in site.servers.items()}
+        await restart_with(site, old)
+        assert await holds(lambda: all(one.is_serving for one in site.members), 10)
+        await restart_with(site, {1: new[1]})
+        if writes == "nothing":
+            assert await holds(lambda: site.servers[1].is_serving, 10)
+            await admin.follower.follow(has_doubtful_logs=True)
+        else:
+            assert await list_steps(admin, "history_forked", 2) == [("match_disks", (1,))]
+            await restart_with(site, {2: new[2], 3: new[3]})
+
+    outcome = perform(restore, (LARGE,) * 3)
+    assert not outcome.error, outcome.error
+
+
 def test_the_advice_after_a_fork_keeps_the_topics_that_have_their_only_replica_there() -> None:
     async def fork(admin: Administrator) -> None:
         site, server = admin.site, admin.site.servers[1]
@@ -271,8 +305,12 @@ def test_the_advice_after_a_fork_keeps_the_topics_that_have_their_only_replica_t
         await restart_with(site, {2: old[2], 3: old[3]})
         await restart_with(site, {1: former})
         assert await list_steps(admin, "history_forked", 2) == [("match_disks", (1,))]
-        await restart_with(site, {1: SimDisk(admin.dice, LARGE)})
-        await restart_with(site, {1: former})
+        assert "does not refuse broker 2" in (await admin.run("retired add 2 --yes")).err
+        assert "Nothing was changed" in (await admin.run("retired add 1")).err
+        assert await list_steps(admin, "history_forked", 2)
+        assert not (await admin.run("retired add 1 --yes")).code
+        assert await holds(lambda: server.is_serving, 20)
+        assert server.disk is former
         await admin.follower.follow(has_old_logs=True)
 
     outcome = perform(fork, (LARGE,) * 3)

@@ -50,6 +50,9 @@ def fill(broker: Cluster) -> None:
     assert broker.post(1, "/v1/backups/nightly", "PUT") == 202
     eventually(lambda: (broker.get(1, "/v1/backups") or {}).get("backups") or None, "a backup")
     assert broker.post(1, "/v1/restore/topics/copy?topic=orders", "PUT") == 202
+    aside = broker.nodes[1].directory / "data" / "retired" / f"{old}-0.corrupt.1"
+    aside.mkdir(parents=True)
+    (aside / "checkpoint").write_bytes(b"damaged")
     for path, body in (
         ("key_searches", {"topic": "orders", "key": ""}),
         ("object_store/surveys", {}),
@@ -62,7 +65,7 @@ def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
     partition = {"ns": "kafka", "topic": "orders", "p": 0}
     return {
         "backups": {"name": "nightly"},
-        "brokers": {"id": 1},
+        "brokers": {"id": 1, "name": broker.get(1, "/v1/retired")["items"][0]["name"]},
         "cluster": partition,
         "config": {"name": "quorate_broker.admin"},
         "deleted_topics": {"id": broker.get(1, "/v1/deleted_topics")[0]["id"]},

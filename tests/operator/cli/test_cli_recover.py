@@ -13,7 +13,10 @@ import pytest
 from quorate_operator.cli import recover
 from quorate_operator.cli.talk import Kubectl
 
-NODES = [{"nodeId": n, "pod": f"orders-broker-{n - 1}", "role": "broker"} for n in (1, 2, 3)]
+NODES = [
+    {"nodeId": n, "pod": f"orders-broker-{n - 1}", "role": "broker", "ready": False}
+    for n in (1, 2, 3)
+]
 CLUSTER = {"metadata": {"name": "orders", "namespace": "shop"}, "status": {"nodes": NODES}}
 KUBECTL = """#!/bin/sh
 echo "$@" >> "$0.asked"
@@ -43,7 +46,9 @@ WITH_TLS = {
 }
 
 
-def run(where: Path, survivor: int, *words: str) -> tuple[subprocess.CompletedProcess[str], str]:
+def run(
+    where: Path, survivor: int, *words: str, command: str = "recover"
+) -> tuple[subprocess.CompletedProcess[str], str]:
     kubectl = where / "kubectl"
     kubectl.write_text(KUBECTL.format(survivor=survivor, python=sys.executable, pod="{}"))
     kubectl.chmod(0o755)
@@ -52,7 +57,7 @@ def run(where: Path, survivor: int, *words: str) -> tuple[subprocess.CompletedPr
     environment = os.environ | {"PATH": f"{where}{os.pathsep}{os.environ['PATH']}"}
     program = "from quorate_operator.cli.app import main; main()"
     done = subprocess.run(
-        [sys.executable, "-c", program, "recover", "orders", *words],
+        [sys.executable, "-c", program, command, "orders", *words],
         env=environment,
         stdin=subprocess.DEVNULL,
         capture_output=True,
@@ -92,3 +97,12 @@ def test_in_a_cluster_with_tls_the_command_signs_in_by_a_certificate_of_the_pod(
         "--cert=/etc/quorate-tls/admin.crt",
         "--key=/etc/quorate-tls/admin.key",
     ]
+
+
+def test_retired_passes_its_words_to_the_command_in_a_broker(tmp_path: Path) -> None:
+    done, asked = run(tmp_path, 1, "delete", "2", "--yes", "-n", "shop", command="retired")
+    assert (done.returncode, done.stdout) == (2, "listed\n"), done.stderr
+    assert asked.splitlines()[-1] == (
+        "--namespace=shop exec pod/orders-broker-1 --container=broker --stdin -- "
+        "quorate retired delete 2 --yes --admin=localhost:9644"
+    )

@@ -14,6 +14,7 @@ from quorate_broker.features.mirroring.feature import MirrorFeature
 from quorate_broker.features.processors.feature import ProcessorFeature
 from quorate_broker.features.proxy.feature import ProxyFeature
 from quorate_broker.features.registry.feature import RegistryFeature
+from quorate_broker.features.retired.feature import RetiredFeature
 from quorate_broker.features.tiering.feature import TieringFeature
 from quorate_broker.features.validation.feature import ValidationFeature
 from quorate_broker.runtime.admin_view import NodeView
@@ -35,6 +36,7 @@ class Features:
         self.mirroring = MirrorFeature(view, self.registry)
         self.processors = ProcessorFeature(view)
         self.erasure = ErasureFeature(view)
+        self.retired = RetiredFeature(view)
         self.dashboard = DashboardFeature(view, self, started_ms)
 
     def __iter__(self) -> Iterator[Feature]:

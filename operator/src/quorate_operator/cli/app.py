@@ -42,6 +42,7 @@ from quorate_operator.cli.options import Context, Namespace
 from quorate_operator.cli.printing import prepare_output, printing
 from quorate_operator.cli.recover import recover
 from quorate_operator.cli.renewal import renew_certificates
+from quorate_operator.cli.retired import retired
 from quorate_operator.cli.talk import BrokerUnavailable, CommandFailed, Kubectl
 from quorate_operator.clock import SystemClock, stamp
 from quorate_operator.names import (
@@ -343,6 +344,10 @@ def unbind(
 
 
 APP.command(epilog="Example: kubectl quorate recover orders --lost 2,3")(recover)
+APP.command(
+    epilog="Example: kubectl quorate retired orders delete 2",
+    context_settings={"ignore_unknown_options": True},
+)(retired)
 APP.command(epilog="Example: kubectl quorate renew-certificates orders")(renew_certificates)
 
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from typing import Annotated, Any, Final
+from collections.abc import Sequence
+from typing import Annotated, Any, Final, NoReturn
 
 import typer
 
@@ -53,23 +54,31 @@ def recover(  # noqa: PLR0913 - one parameter per command-line option
     cluster = kubectl.cluster(name)
     where = cluster["metadata"]["namespace"]
     pod = _survivor(kubectl, cluster)
-    is_terminal = sys.stdin.isatty() and sys.stdout.isatty()
-    words = [
-        "kubectl",
-        *([f"--context={context}"] if context else []),
-        f"--namespace={where}",
-        "exec",
-        f"pod/{pod}",
-        f"--container={CONTAINER}",
-        "--stdin",
-        *(["--tty"] if is_terminal else []),
-        "--",
+    command = [
         "quorate-broker",
         "recover",
         *sign_in(kubectl, where, pod),
         *(["--lost", lost] if lost else []),
         *(word for one in begin_empty or () for word in ("--begin-empty", one)),
         *(["--yes"] if yes else []),
+    ]
+    run_in_pod(context, where, pod, command)
+
+
+def run_in_pod(context: str, namespace: str, pod: str, command: Sequence[str]) -> NoReturn:
+    """Runs a command in a broker's container with this terminal, and exits with its exit code."""
+    is_terminal = sys.stdin.isatty() and sys.stdout.isatty()
+    words = [
+        "kubectl",
+        *([f"--context={context}"] if context else []),
+        f"--namespace={namespace}",
+        "exec",
+        f"pod/{pod}",
+        f"--container={CONTAINER}",
+        "--stdin",
+        *(["--tty"] if is_terminal else []),
+        "--",
+        *command,
     ]
     try:
         code = subprocess.run(words, check=False).returncode
@@ -78,7 +87,7 @@ def recover(  # noqa: PLR0913 - one parameter per command-line option
     raise typer.Exit(code)
 
 
-def sign_in(kubectl: Kubectl, namespace: str, pod: str) -> list[str]:
+def sign_in(kubectl: Kubectl, namespace: str, pod: str, key_flag: str = "--key") -> list[str]:
     """Returns the TLS arguments of the command, which use the admin certificate in the pod."""
     names = kubectl.find_tls(namespace, pod)
     if names is None:
@@ -87,7 +96,7 @@ def sign_in(kubectl: Kubectl, namespace: str, pod: str) -> list[str]:
         f"--admin=https://{names.pod_host(pod)}:{model.ADMIN_PORT}",
         f"--cacert={security.DIR}/clients-ca.crt",
         f"--cert={security.DIR}/admin.crt",
-        f"--key={security.DIR}/admin.key",
+        f"{key_flag}={security.DIR}/admin.key",
     ]
 
 

@@ -200,6 +200,7 @@ OWN_NAME = {
     "recovery-survey",
     "replica-sizes",
     "restore-status",
+    "retired-files",
     "schema-log",
     "schema-refusals",
     "share-jobs",

@@ -9,6 +9,7 @@ from quorate_broker.cli.grammar import (
     local,
     mirrors,
     records,
+    retired,
     schemas,
     security,
     store,
@@ -18,7 +19,7 @@ from quorate_broker.cli.grammar import (
 from quorate_broker.cli.grammar.table import Command
 
 _SUBJECTS = (
-    *(cluster, configuration, topics, records, groups, jobs, transactions),
+    *(cluster, retired, configuration, topics, records, groups, jobs, transactions),
     *(schemas, security, backups, mirrors, store, local),
 )
 COMMANDS: dict[str, Command] = {name: row for of in _SUBJECTS for name, row in of.COMMANDS.items()}

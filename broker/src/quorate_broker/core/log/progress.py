@@ -49,7 +49,11 @@ class Rest(msgspec.Struct, frozen=True):
     heard: dict[int, Report]
     """For other brokers, a count that they have reached after the logs had stopped."""
     is_confirmed: bool = False
-    """Whether the files still had this digest after the run had ended."""
+    """Whether the files still had these digests after the run had ended."""
+    own: Position | None = None
+    """A count that this broker has reached after its unreplicated logs had stopped too."""
+    own_digest: int = 0
+    """The digest of those logs."""
 
 
 class Progress(msgspec.Struct, frozen=True):

@@ -5,22 +5,29 @@
     GROUP.corrupt.N/                      a damaged log, whose intact batches `salvage` can find
 
 Such a log takes no part in Raft. It may still be the last copy of some records, so the recovery
-from a lost majority considers it. Three further kinds of folders have records that the partition
+from a lost majority considers it. Further kinds of folders have records that the partition
 has gone on without. Only an administrator deletes them:
 
     GROUP.diverged.N/                     a log with committed entries that its leader lacked
     GROUP.cut.TERM/                       a long cut, whose entries may have been committed
     GROUP.damaged.N/                      the segments that a salvage has replaced
+    GROUP.unlisted.N/                     a log that the restored metadata does not list
+
+A folder is deleted in two steps, so that a crash leaves no partial log. `discard` renames it to
+`discarded.N`, and `remove_discarded` deletes its files.
 
 Read next: `datadir`, which moves logs there.
 """
 
 from __future__ import annotations
 
+import contextlib
+import itertools
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from quorate_broker.core.log import checkpoint
-from quorate_broker.core.log.disk import Disk
+from quorate_broker.core.log.disk import FULL, Disk
 from quorate_broker.core.log.segments.layout import segment_name
 from quorate_broker.shared.data_classes import dataclass
 
@@ -30,7 +37,9 @@ CORRUPT = "corrupt"
 DAMAGED = "damaged"
 DIVERGED = "diverged"
 CUT = "cut"
-_REPLACED = "node-"
+UNLISTED = "unlisted"
+REPLACED = "node-"
+_DISCARDED = "discarded."
 _MAX_DEPTH = 4
 
 
@@ -68,7 +77,7 @@ def list_names(disk: Disk, root: str) -> tuple[str, ...]:
 
 def survey(disk: Disk, root: str) -> Contents:
     sizes = {one: count_bytes(disk, f"{root}/{FOLDER}/{one}") for one in list_names(disk, root)}
-    logs = (one for one in sizes if one.startswith(_REPLACED) or f".{OUTDATED}." in one)
+    logs = (one for one in sizes if one.startswith(REPLACED) or f".{OUTDATED}." in one)
     groups = frozenset(group for group, _ in list_logs(disk, root))
     outdated = tuple(list_of_kind(disk, root, OUTDATED))
     return Contents(
@@ -99,19 +108,59 @@ def list_of_kind(disk: Disk, root: str, kind: str) -> list[tuple[str, str]]:
     return [(one[0], f"{root}/{FOLDER}/{''.join(one)}") for _, one in found]
 
 
-def count_bytes(disk: Disk, path: str, depth: int = _MAX_DEPTH) -> int:
+def count_bytes(disk: Disk, path: str) -> int:
     """Returns the size of a file or a folder. An administrator may delete files meanwhile."""
-    if depth and (names := _list(disk, path)):
-        return sum(count_bytes(disk, f"{path}/{name}", depth - 1) for name in names)
+    size = 0
+    for file in list_files(disk, path):
+        with contextlib.suppress(FileNotFoundError):
+            size += disk.size_of(file)
+    return size
+
+
+def list_files(disk: Disk, path: str, depth: int = _MAX_DEPTH) -> Iterator[str]:
+    """Yields the files below a folder in order, or the path itself if it is a file."""
     try:
-        return disk.size_of(path)
-    except FileNotFoundError:
-        return 0
+        names = disk.listdir(path)
+    except (FileNotFoundError, NotADirectoryError):
+        yield from [path] if disk.exists(path) else []
+        return
+    for name in sorted(names) if depth else ():
+        yield from list_files(disk, f"{path}/{name}", depth - 1)
+
+
+def is_discarded(name: str) -> bool:
+    return name.startswith(_DISCARDED)
+
+
+def discard(disk: Disk, path: str) -> None:
+    """Gives up a folder or a file in retired/, at once and durably."""
+    folder = path.rpartition("/")[0]
+    targets = (f"{folder}/{_DISCARDED}{number}" for number in itertools.count(1))
+    try:
+        disk.rename(path, next(itertools.filterfalse(disk.exists, targets)))
+    except OSError as error:
+        if error.errno not in FULL:
+            raise
+        _remove(disk, path)  # the disk is too full even for the rename
+    disk.sync_dir(folder)
+
+
+def remove_discarded(disk: Disk, root: str) -> None:
+    for name in filter(is_discarded, list_names(disk, root)):
+        _remove(disk, f"{root}/{FOLDER}/{name}")
+
+
+def _remove(disk: Disk, path: str) -> None:
+    is_file = next(list_files(disk, path), None) == path
+    if is_file:
+        disk.unlink(path)
+    else:
+        disk.rmtree(path)
 
 
 def list_logs(disk: Disk, root: str) -> list[tuple[str, str]]:
     """Returns the Raft group and the path of each log."""
-    names = (name for name in _list(disk, f"{root}/{FOLDER}") if name.startswith(_REPLACED))
+    names = (name for name in _list(disk, f"{root}/{FOLDER}") if name.startswith(REPLACED))
     folders = (f"{root}/{FOLDER}/{name}/groups" for name in names)
     whole = [(group, f"{folder}/{group}") for folder in folders for group in _list(disk, folder)]
     found = whole + list_of_kind(disk, root, OUTDATED)

@@ -178,10 +178,9 @@ class StartCheck:
             return  # the log has failed, and reports that itself
 
         def compare() -> None:
-            has_rested = log_positions.read_digest(disk, datadir, topic_ids) == rest.digest
-            if has_rested:
+            confirmed = log_positions.confirm(rest, disk, datadir, topic_ids)
+            if confirmed is not None:
                 log.info("The logs have not moved since the other brokers' disks were copied")
-            confirmed = replace(rest, is_confirmed=True) if has_rested else None
             datadir.save_progress(replace(datadir.progress, rest=confirmed))
 
         self.demote = compare

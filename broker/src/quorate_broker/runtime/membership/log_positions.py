@@ -8,7 +8,9 @@ A running broker therefore stores a `progress.Rest`: a digest of its logs' posit
 other broker a count that was reached after the logs had last moved. The logs may move again just
 before a crash, so the claim counts only after the broker has compared the digest with its files.
 
-A log whose only voter is this broker cannot diverge, and is left out. Read next:
+A log whose only voter is this broker cannot diverge from another broker's, but it can differ from
+an older snapshot of this same disk. These logs therefore have a second digest, with a count of this
+broker. It covers only their offsets, because every restart raises their terms. Read next:
 `metadata.membership.starts`.
 """
 
@@ -18,14 +20,15 @@ import functools
 import hashlib
 import uuid
 from collections.abc import Collection, Mapping
-from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from quorate_broker.core.log import vote_journal
 from quorate_broker.core.log.batched_sync import run_steps
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.log import Log, LogSettings
-from quorate_broker.core.log.progress import Report, Rest
+from quorate_broker.core.log.progress import Position, Report, Rest
 from quorate_broker.core.log.recovery.recovery import Group
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.messages import Peer
@@ -36,10 +39,44 @@ REPORTS_TO_SETTLE = 3
 """The last report before a change, and the one that may have been on its way, prove nothing."""
 
 
-class LogPosition(NamedTuple):
-    term: int
-    last_term: int
-    last_index: int
+LogEnd = tuple[int, ...]
+
+
+class _Ends:
+    """The ends of some logs, and the brokers' first reports since one of these logs has moved."""
+
+    def __init__(self) -> None:
+        self._ends: dict[str, LogEnd] = {}
+        self._digest: int | None = None
+        self._reports: dict[int, list[Report]] = {}
+
+    def update(self, group: str, end: LogEnd | None) -> None:
+        if self._ends.get(group) == end:
+            return
+        if end is None:
+            del self._ends[group]
+        else:
+            self._ends[group] = end
+        self._digest = None
+        self._reports.clear()
+
+    def settle(self, heard: Mapping[int, Report]) -> dict[int, Report]:
+        """Returns the counts that brokers have certainly reached after the logs had last moved."""
+        settled = {}
+        for node_id, report in heard.items():
+            reports = self._reports.setdefault(node_id, [])
+            if len(reports) < REPORTS_TO_SETTLE and report not in reports:
+                reports.append(report)
+            if len(reports) == REPORTS_TO_SETTLE:
+                settled[node_id] = reports[-1]
+        return settled
+
+    async def find_digest(self) -> int:
+        if self._digest is None:
+            self._digest = 0
+            async for group, end in pacing.paced(self._ends.items()):
+                self._digest ^= _hash(group, end)
+        return self._digest
 
 
 class LogPositions:
@@ -48,53 +85,53 @@ class LogPositions:
     def __init__(self, manager: ReplicaManager, me: Peer) -> None:
         self._manager = manager
         self._me = me
-        self._positions: dict[str, LogPosition] = {}
-        self._digest: int | None = None
-        """None until the logs have rested."""
-        self._reports: dict[int, list[Report]] = {}
-        """Each broker's first reports since the logs have last moved."""
+        self._replicated = _Ends()
+        self._unreplicated = _Ends()
 
-    async def find_rest(self, heard: Mapping[int, Report]) -> Rest | None:
+    async def find_rest(self, heard: Mapping[int, Report], own: Report | None) -> Rest | None:
         """Returns None unless the logs have rested for long enough. Call it once for each count."""
         driven = list(self._manager.driven)
         self._manager.driven.clear()
         async for group in pacing.paced(driven):
             self._update(group)
-        settled = {}
-        for node_id, report in heard.items():
-            reports = self._reports.setdefault(node_id, [])
-            if len(reports) < REPORTS_TO_SETTLE and report not in reports:
-                reports.append(report)
-            if len(reports) == REPORTS_TO_SETTLE:
-                settled[node_id] = reports[-1]
+        mine = {} if own is None else {self._me.node_id: own}
+        settled = self._replicated.settle(heard)
+        counts = [
+            *self._replicated.settle(mine).values(),
+            *self._unreplicated.settle(mine).values(),
+        ]
         if not settled:
             return None
-        if self._digest is None:
-            self._digest = 0
-            async for group, position in pacing.paced(self._positions.items()):
-                self._digest ^= _hash(group, position)
-        return Rest(self._digest, settled)
+        rest = Rest(await self._replicated.find_digest(), settled)
+        if len(counts) < 2:
+            return rest
+        (run, _), seconds = max(counts)
+        digest = await self._unreplicated.find_digest()
+        return replace(rest, own=Position(run, seconds), own_digest=digest)
 
     def _update(self, group: str) -> None:
-        before = self._positions.pop(group, None)
+        replicated: LogEnd | None = None
+        unreplicated: LogEnd | None = None
         if (partition := self._manager.by_group(group)) is not None:
             log = partition.log
             if _may_diverge(log.membership[1], self._me):
-                position = LogPosition(partition.state.term, log.last_term, log.last_index)
-                self._positions[group] = position
+                replicated = partition.state.term, log.last_term, log.last_index
+            else:
+                unreplicated = (log.next_offset,)
             if partition.state.loan is not None:  # the native extension appends without Python
                 self._manager.driven.add(group)
-        if self._positions.get(group) != before:
-            self._digest = None
-            self._reports.clear()
+        self._replicated.update(group, replicated)
+        self._unreplicated.update(group, unreplicated)
 
 
-def read_digest(disk: Disk, datadir: DataDir, topic_ids: Collection[uuid.UUID]) -> int | None:
-    """Returns the digest of these topics' closed logs, or None if one is corrupt. Blocking."""
+def confirm(
+    rest: Rest, disk: Disk, datadir: DataDir, topic_ids: Collection[uuid.UUID]
+) -> Rest | None:
+    """Returns the part of the claim that these topics' closed logs bear out. Blocking."""
     me = Peer(datadir.node.node_id, datadir.node.incarnation)
     votes = vote_journal.read_states(disk, datadir.journal_path) or {}
     facts = Group(None, membership.is_replicated)
-    digest = 0
+    digest = own_digest = 0
     for topic_id, index in datadir.groups():
         if topic_id not in topic_ids:
             continue
@@ -106,8 +143,12 @@ def read_digest(disk: Disk, datadir: DataDir, topic_ids: Collection[uuid.UUID]) 
         group = group_name(topic_id, index)
         if _may_diverge(opened.membership[1], me):
             term = votes[group].term if group in votes else 0
-            digest ^= _hash(group, LogPosition(term, opened.last_term, opened.last_index))
-    return digest
+            digest ^= _hash(group, (term, opened.last_term, opened.last_index))
+        else:
+            own_digest ^= _hash(group, (opened.next_offset,))
+    if digest != rest.digest:
+        return None
+    return replace(rest, is_confirmed=True, own=rest.own if own_digest == rest.own_digest else None)
 
 
 @functools.lru_cache(maxsize=1_000)
@@ -116,6 +157,6 @@ def _may_diverge(members: bytes, me: Peer) -> bool:
     return membership.decode(members).voter_sets != (frozenset({me}),)
 
 
-def _hash(group: str, position: LogPosition) -> int:
-    text = f"{group} {position.term} {position.last_term} {position.last_index}"
+def _hash(group: str, end: LogEnd) -> int:
+    text = " ".join((group, *map(str, end)))
     return int.from_bytes(hashlib.blake2b(text.encode(), digest_size=8).digest())

@@ -59,7 +59,7 @@ class ProgressKeeper:
     ) -> None:
         """Counts from a recorded start on. A single broker has nobody to compare itself with."""
         while True:
-            self._rest = await positions.find_rest(self.reports.heard)
+            self._rest = await positions.find_rest(self.reports.heard, self.reports.own)
             if len(ids := members()) > 1:
                 for former in self.reports.heard.keys() - ids:
                     del self.reports.heard[former]

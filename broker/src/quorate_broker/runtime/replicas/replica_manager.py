@@ -473,6 +473,24 @@ class ReplicaManager:
             specs = {group: self._wanted[group] for group in groups & self._wanted.keys()}
             return await self._parts.disks.call(lambda: self._read_retired(specs))
 
+    async def discard_retired(self, path: str, may_go: Callable[[], bool] = lambda: True) -> bool:
+        """Give up an entry of retired/, if the blocking `may_go` agrees. No recovery uses the entry
+        meanwhile, and `retired_logs` deletes its files afterwards. Raises OSError."""
+
+        def discard() -> bool:
+            if not may_go():
+                return False
+            self._damaged.forget(path)
+            self._retired.clear()
+            retired.discard(self._parts.disk, path)
+            return True
+
+        async with self._folders:
+            try:
+                return await self._parts.disks.call(discard)
+            finally:
+                self.has_retired.set()
+
     def _read_retired(self, specs: Mapping[str, ReplicaSpec]) -> list[tuple[str, Log]]:
         parts = self._parts
         found = []

@@ -4,12 +4,13 @@ An outdated log is deleted once its partition is fully replicated without it. Al
 for the administrator, because the broker cannot prove that the cluster has all their records. The
 broker reports them as a condition when they crowd the disk, or when a partition needs them, and
 whenever they have records that a leader lacks.
-Read next: `log.retired`, and `raft.purges` for the reason why a log becomes outdated.
+Read next: `log.retired`, `features.retired`, and `raft.purges` for why a log becomes outdated.
 """
 
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import uuid
 from collections.abc import Sequence
@@ -21,6 +22,7 @@ from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas import group_names
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import waiting
 
 log = logging.getLogger("quorate_broker.node.replicas.retired_logs")
@@ -29,7 +31,7 @@ INTERVAL_S = 2.0
 """How soon a finding ends after an administrator has removed the files. Only names are read."""
 CUT_REPORT_MS = 24 * 3_600_000
 """A long cut is reported for a day. An ordinary crash can cause one, and must not leave a finding
-that only a change inside the volume could end."""
+that only an administrator could end."""
 SURVEY_INTERVAL_MS = 30_000
 """How often all files are measured while they crowd the disk. Otherwise that happens only when the
 names in retired/ change."""
@@ -67,7 +69,12 @@ class RetiredLogs:
     async def _survey(self, has_changed: bool) -> None:
         parts = self._parts
         now_ms = self._parts.clock.monotonic_ms()
-        names = await parts.disks.call(lambda: retired.list_names(self._disk, self._root))
+        list_names = functools.partial(retired.list_names, self._disk, self._root)
+        names = await parts.disks.call(list_names)
+        if any(map(retired.is_discarded, names)):
+            remove = functools.partial(retired.remove_discarded, self._disk, self._root)
+            await parts.disks.call(remove, WorkQueue.SLOW)
+            names = await parts.disks.call(list_names)
         parts.replica_manager.has_retired_files = bool(names)
         is_due = self._is_crowded() and now_ms >= self._survey_due_ms
         if has_changed or is_due or names != self._contents.names:
@@ -83,9 +90,9 @@ class RetiredLogs:
                 await self._remove(group, path)
 
     async def _remove(self, group: str, path: str) -> None:
-        await self._parts.disks.call(lambda: self._disk.rmtree(path))
-        log.info("%s: deleted the outdated log %s", self._parts.replica_manager.names(group), path)
-        self._parts.replica_manager.has_retired.set()
+        manager = self._parts.replica_manager
+        if await manager.discard_retired(path, lambda: self._disk.exists(path)):
+            log.info("%s: deleted the outdated log %s", manager.names(group), path)
 
     def _is_crowded(self) -> bool:
         """Whether the disk could not take as many bytes again, as copying the logs would need."""

@@ -11,7 +11,7 @@ import asyncio
 import random
 import uuid
 from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import Any, TypeVar, cast
+from typing import Any, NoReturn, TypeVar, cast
 
 import httpx
 from prometheus_client.core import Metric
@@ -38,6 +38,8 @@ from quorate_broker.features.erasure import shapes as erasure_shapes
 from quorate_broker.features.mirroring import routes as mirror_routes
 from quorate_broker.features.mirroring.routes import Mirrors
 from quorate_broker.features.processors import routes as processor_routes
+from quorate_broker.features.retired import routes as retired_routes
+from quorate_broker.features.retired import shapes as retired_shapes
 from quorate_broker.features.tiering import routes as tiering_routes
 from quorate_broker.features.tiering.shapes import StoreStatus, Usage
 from quorate_broker.features.validation import routes as validation_routes
@@ -202,6 +204,18 @@ class FakeView:
     async def survey(self, job_id: str, asked: object) -> erasure_shapes.StoreSurvey:
         return {"state": "running", "error": "", "result": None}
 
+    async def list_retired(self) -> retired_shapes.RetiredItems:
+        return retired_shapes.RetiredItems([], [], [])
+
+    async def retire_disk(self, node_id: int) -> None:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"broker {node_id} has no other history")
+
+    async def ask_holder(self, node_id: int, asked: object, answer: object) -> NoReturn:
+        raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"broker {node_id} has set nothing aside")
+
+    def require_reader(self, client: object, topic: str) -> None:
+        pass
+
     async def gather(self, topic: str, client: object) -> validation_routes.Gathered:
         return {}
 
@@ -259,6 +273,7 @@ class FakeView:
             *mirror_routes.routes(self, self.mirrors),
             *processor_routes.routes(self),
             *erasure_routes.routes(self),
+            *retired_routes.routes(self),
             *validation_routes.routes(self),
         ]
 

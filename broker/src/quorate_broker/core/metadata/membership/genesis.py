@@ -270,7 +270,7 @@ def _join(me: SeedState, others: Sequence[SeedState], expected_cluster_id: str) 
 def describe_bound_disk(cluster_id: str) -> str:
     return (
         f"this disk is empty and may only join cluster {cluster_id}: start a member of it. If that "
-        "cluster is lost, remove cluster.id from all brokers, and empty their data directories"
+        "cluster is lost, remove cluster.id from all brokers, and give them empty disks"
     )
 
 

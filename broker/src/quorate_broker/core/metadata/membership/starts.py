@@ -28,8 +28,8 @@ position. If nobody remembers one, the history forks, and the origin of the next
     1a 2b, second 90     1a 2b 3x+2.500       the directory is outdated
     1a 2b, second 900    1a 2b 3x+2.500       the cluster has gone on from an older state
 
-A disk may also have heard a later position than such an origin. That is no fork if its logs had
-stopped moving before the origin, as in an idle cluster (`History.at_rest`).
+A disk may also have heard a later position than such an origin. Neither is a fork if the disk's
+logs had stopped moving before the origin, as in an idle cluster (`History.at_rest`).
 
 Read next: `runtime.membership.copies` and `net.peers.handshake`, which act on the results.
 """
@@ -69,10 +69,15 @@ class History(msgspec.Struct, frozen=True):
         return self.count, self.ids[-1]
 
     def at_rest(self) -> History:
-        """Returns the history without the reports that the disk has heard while its logs rested."""
+        """Returns the history without the counts that the disk has reached or heard while its logs
+        rested."""
         if (rest := self.progress.rest) is None:
             return self
-        progress = msgspec.structs.replace(self.progress, heard=self.progress.heard | rest.heard)
+        progress = msgspec.structs.replace(
+            self.progress,
+            heard=self.progress.heard | rest.heard,
+            position=rest.own or self.progress.position,
+        )
         return msgspec.structs.replace(self, progress=progress)
 
     def has(self, start: Start) -> bool:

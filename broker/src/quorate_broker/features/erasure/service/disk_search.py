@@ -37,7 +37,6 @@ ATTEMPTS = 3
 """A compaction may remove a listed segment, and a read may meet a write that is half done."""
 _REPLICA = re.compile(r"([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})-([0-9]+)")
 _METADATA_ID = str(METADATA_TOPIC)
-_REPLACED_DISK = "node-"
 _DAMAGED_VOTES = f"{posixpath.basename(JOURNAL)}.corrupt."
 
 Steps = Iterator[None]
@@ -85,7 +84,10 @@ class _DiskSearch:
         for name in self._list(f"{root}/{retired.FOLDER}"):
             path = f"{root}/{retired.FOLDER}/{name}"
             label = f"{retired.FOLDER}/{name}"
-            if name.startswith(_REPLACED_DISK):
+            if retired.is_discarded(name):
+                place = matching.make_place("brokers", self._broker)
+                self.places.add_unknown(place, f"{path} is being deleted: search again")
+            elif name.startswith(retired.REPLACED):
                 yield from self._search_directory(path, label)
             elif not name.startswith(_DAMAGED_VOTES):
                 yield from self._search_replica(path, label)
@@ -156,7 +158,9 @@ class _DiskSearch:
         for name in self._list(folder):
             path = f"{folder}/{name}"
             if name.endswith(CUT):
-                self.places.add_unknown(place, f"{path} has damaged records: delete that file")
+                self.places.add_unknown(
+                    place, f"{path} has damaged records: {_advise_on_cut(path)}"
+                )
             elif name.endswith(".log"):
                 try:
                     yield from self._search_segment(path, subject, count)
@@ -237,11 +241,17 @@ def _find_origin(folder: str) -> _Origin:
     return _Origin(found[1], int(found[2])) if found else _Origin("", None)
 
 
+def _advise_on_cut(path: str) -> str:
+    if f"/{retired.FOLDER}/" in path:
+        return "`quorate retired delete` removes them"
+    return "they leave when retention, or a compaction with a deadline, has passed their segment"
+
+
 def _advise(subject: Subject, label: str) -> str:
     if label.startswith(retired.FOLDER):
         return (
-            "A folder in retired/ may hold the only copy of other records: see `quorate status` "
-            "before you delete it."
+            "A folder in retired/ may hold the only copy of other records: see `quorate retired "
+            "list` before you run `quorate retired delete`."
         )
     if subject == UNKNOWN_TOPIC:
         return "The broker is removing the files of a purged topic."

@@ -37,9 +37,8 @@ _WORDINGS: Final = {
     Remedy.REATTACH_DISK: _Wording("If broker {broker}'s former disk exists, start it with that."),
     Remedy.MATCH_DISKS: _Wording(
         "Keep both sets of disks, and choose the set whose records you need. Start every broker "
-        "with its disk of that set. A broker without one can join with an empty disk. To keep the "
-        "topics whose only replica it had, then give it its former disk again, and run "
-        "`quorate recover`."
+        "with its disk of that set. For a broker without one, run `quorate retired add ID`, which "
+        "keeps its records. Then run `quorate recover` for the topics whose only replica it had."
     ),
     Remedy.LEAVE_OTHER_CLUSTER: _Wording(
         "Copy any records that clients have written to {brokers} in the wrong cluster. Then stop "
@@ -70,21 +69,22 @@ _WORDINGS: Final = {
         with_operator="If the volume shares its disk, free space on the Kubernetes node.",
     ),
     Remedy.RESCUE_RECORDS: _Wording(
-        "Move that folder off the disk of broker {broker}, and read its segments with "
-        "`kafka-dump-log --print-data-log`. Produce the records that you need again.",
-        with_operator="Clone the claim of broker {broker}, and read that folder's segments in the "
-        "clone with `kafka-dump-log --print-data-log`. Produce the records that you need again.",
+        "Print these records with `quorate retired read {broker} NAME`, and produce those that you "
+        "need again.",
+        with_operator="Print these records with `kubectl quorate retired CLUSTER read {broker} "
+        "NAME`, and produce those that you need again.",
     ),
     Remedy.MOVE_RETIRED: _Wording(
-        "Move the contents of retired/ in the data directory of {brokers} to another disk.",
-        with_operator="To keep the old files of {brokers}, increase spec.storage.size, or "
-        "storage.size of the pool.",
+        "Run `quorate retired list`, and save the old records of {brokers} that you need with "
+        "`quorate retired read`. You can then delete their files.",
+        with_operator="Run `kubectl quorate retired CLUSTER list`, and save the old records of "
+        "{brokers} that you need with its command `read`. You can then delete their files.",
     ),
     Remedy.DELETE_RETIRED: _Wording(
-        "If the topics have all the records that you need, delete the contents of retired/ in the "
-        "data directory of {brokers}.",
-        with_operator="If the topics have all the records that you need, and each has a replica "
-        "in sync on another broker, delete the claim and the pod of broker {broker}.",
+        "If you need none of the records in retired/, run {run}.",
+        "retired delete {broker}",
+        "If you need none of the records in retired/, run `kubectl quorate retired CLUSTER delete "
+        "{broker}`.",
     ),
     Remedy.DELETE_RECORDS: _Wording(
         "If you can do without some records, lower a topic's retention.ms, or delete and purge a "

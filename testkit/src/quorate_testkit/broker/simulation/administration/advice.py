@@ -36,7 +36,7 @@ PATIENCE_S = 12.0
 GIVE_UP_S = 45.0
 MAX_ROUNDS = 200
 MAX_ATTEMPTS = 4
-CONFIRMED = (Remedy.DECOMMISSION, Remedy.TAKE_STORE)
+CONFIRMED = (Remedy.DECOMMISSION, Remedy.TAKE_STORE, Remedy.DELETE_RETIRED)
 LAST_RESORTS = (Remedy.RECOVER, Remedy.BEGIN_EMPTY)
 NEVER_TAKEN = (
     *(Remedy.MATCH_DISKS, Remedy.READ_LOG, Remedy.DELETE_RECORDS, Remedy.TRUNCATE_LOG),
@@ -215,8 +215,10 @@ class Follower:
             case Remedy.REPAIR_DISK:
                 server.failing_path = ""
                 server.thaw()
-            case Remedy.MOVE_RETIRED | Remedy.DELETE_RETIRED | Remedy.RESCUE_RECORDS:
-                server.clear_retired()
+            case Remedy.MOVE_RETIRED | Remedy.RESCUE_RECORDS:
+                words = "retired", "delete", server.node_id, "--yes", "--timeout", 3
+                result = await quorate(self._site, *words, patience_s=3)
+                self._trace(f"exit code {result.code} {result.err[-300:].strip()}")
             case Remedy.REPAIR_NETWORK:
                 self._site.reconnect(self._site)
             case Remedy.SET_CLOCK:

@@ -92,11 +92,6 @@ class Server(Machine):
         files = self.disk._names.items()
         return sum(len(one.content) for path, one in files if path.startswith(RETIRED))
 
-    def clear_retired(self) -> None:
-        for name in retired.list_names(self.disk, "/data"):
-            path = f"{RETIRED}/{name}"
-            (self.disk.unlink if path in self.disk._names else self.disk.rmtree)(path)
-
     def _fault(self, operation: str, path: str) -> int | None:
         is_failing = self.failing_path and self.failing_path in path
         return errno.EIO if is_failing and operation in ("open", "pwrite") else None
