@@ -37,7 +37,7 @@ BAD_SNAPSHOT = dataclasses.replace(
 MUTATIONS = {
     mutations.a_reopened_log_is_founded_again: (LOST_FOLDER, "K1: "),
     mutations.a_broker_runs_without_its_directory: (LOST_DIRECTORY, "K2: "),
-    mutations.a_failed_read_only_reopens_the_log: (BAD_SECTOR, "K3: "),
+    mutations.a_failed_read_only_reopens_the_log: (BAD_SECTOR, "K3: a healthy cluster relies on"),
     mutations.a_damaged_snapshot_leaves_the_log_without_its_layout: (BAD_SNAPSHOT, "dies of a bug"),
     mutations.no_segment_is_watched: (IDLE_WITHOUT_SEGMENT, "K1: "),
     mutations.committed_entries_match_any_leader: (UNNOTICED_AND_COMMITTED, "Error: K"),

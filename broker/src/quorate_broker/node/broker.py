@@ -45,6 +45,7 @@ from quorate_broker.runtime.membership.membership_reconciler import MembershipRe
 from quorate_broker.runtime.membership.peer_addresses import PeerAddresses
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
 from quorate_broker.runtime.metadata.fence import Fence
+from quorate_broker.runtime.metadata.spare import SpareMetadata
 from quorate_broker.runtime.replicas import offline_replicas
 from quorate_broker.runtime.replicas.fitness import Ranking
 from quorate_broker.runtime.replicas.hand_over import HandOver
@@ -215,6 +216,7 @@ class Broker:
         first_users = {"first users": self.users.create_first(users_file)} if users_file else {}
         tokens = self.context.tokens
         changes = parts.leaders.changes
+        spare = SpareMetadata(parts, self._resources, self._replicas.is_only_member)
         owns_process = self._resources.environment.collector is not None
         return (
             first_users
@@ -237,6 +239,7 @@ class Broker:
                 "replica recovery": self._replicas.recovery.run(),
                 "offline replicas": offline_replicas.report(parts),
                 "retired logs": RetiredLogs(parts, disk, self.disk_space).run(),
+                "spare metadata": spare.run(),
                 "survivors": Survivors(parts, lambda: self._view.serving).run(),
                 "settings": self.config_publisher.run(),
                 "transaction markers": self.context.transactions.run(),

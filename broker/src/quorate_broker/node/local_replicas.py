@@ -28,6 +28,7 @@ from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.runtime.events.event_log import Kind
 from quorate_broker.runtime.events.partition_events import PartitionEvents
 from quorate_broker.runtime.events.timeline import Timeline
+from quorate_broker.runtime.metadata import spare
 from quorate_broker.runtime.metadata.controller import MetadataGroup
 from quorate_broker.runtime.replicas.group_names import GroupNames
 from quorate_broker.runtime.replicas.leaders import Leaders
@@ -147,34 +148,35 @@ class LocalReplicas:
 
         is_new = not self._resources.disks.has_term(METADATA_GROUP)
         opened = await waiting.retry(lambda: self._open(wanted), OSError, OPEN_RETRY_S, report)
-        if opened.state.is_lost and opened.error is None and self._is_only_member():
+        if opened.state.is_lost and opened.error is None and self.is_only_member():
             self._report_lost_metadata(opened)
         return MetadataGroup(opened, self._image, founders if founders and is_new else ())
 
     async def _open(self, metadata: ReplicaSpec) -> Partition:
-        if self._is_only_member():  # no other broker could replace a corrupt log
-            datadir = self._resources.datadir
-            interval = metadata.log.index_interval_bytes
-            await self._resources.disks.call(
-                lambda: datadir.restore_checkpoint(METADATA_TOPIC, 0, interval)
-            )
-        return await self.manager.open(metadata)
+        if not self.is_only_member():  # another broker can replace a corrupt log
+            return await self.manager.open(metadata)
+        datadir = self._resources.datadir
+        disks = self._resources.disks
+        interval = metadata.log.index_interval_bytes
+        await disks.call(lambda: datadir.restore_checkpoint(METADATA_TOPIC, 0, interval))
+        copy = await disks.call(lambda: spare.read(self._resources.environment.disk, datadir.path))
+        opened = await self.manager.open(metadata)
+        spare.require_records(opened, copy)
+        return opened
 
     def _report_lost_metadata(self, metadata: Partition) -> None:
         path = metadata.log.path
         conditions = self._resources.view.conditions
         if metadata.log.last_index >= 0:
-            log.error("%s may lack its newest records. To continue, run `quorate recover`", path)
-            conditions.report(Condition(Trouble.METADATA_DAMAGED, path))
-            return
-        log.error(
-            "%s has lost the cluster's metadata, and no other broker has it. The topics' files are "
-            "kept. Restore the data directory from a copy",
-            path,
-        )
-        conditions.report(Condition(Trouble.METADATA_LOST, path))
+            reason = f"{path} was rebuilt after damage"
+            log.error(spare.DAMAGE, reason)
+            conditions.report(Condition(Trouble.METADATA_DAMAGED, reason))
+        else:
+            reason = f"{path} is empty"
+            log.error(spare.LOSS, reason)
+            conditions.report(Condition(Trouble.METADATA_LOST, reason))
 
-    def _is_only_member(self) -> bool:
+    def is_only_member(self) -> bool:
         return {*self._resources.cluster_memory.known.members} == {self._resources.settings.node_id}
 
     def _has_other_replicas(self, partition: Partition) -> bool:
@@ -248,8 +250,10 @@ class LocalReplicas:
         return partition.group == METADATA_GROUP or partition.state.role is Role.LEADER
 
     def partition_failed(self, partition: Partition, error: Exception) -> None:
-        is_recoverable = self.recovery.schedule(partition, error)
-        if partition.group == METADATA_GROUP and not is_recoverable:
+        is_metadata = partition.group == METADATA_GROUP
+        needs_spare = is_metadata and self.is_only_member() and spare.may_replace(error)
+        is_recoverable = needs_spare or self.recovery.schedule(partition, error)
+        if is_metadata and not is_recoverable:
             self._resources.fail("the log of the cluster's metadata", error)
         for subscriber in self._subscribers:
             subscriber.partition_failed()

@@ -4,6 +4,7 @@ import errno
 
 import pytest
 
+from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import read_whole
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.conditions import Trouble
@@ -257,6 +258,145 @@ def test_a_single_broker_recovers_without_the_checkpoint_of_its_metadata(damage,
         assert site.values(1, b"k") == VALUES
 
     run(1, test, *[SNAPSHOTS] * has_snapshot)
+
+
+def find_metadata_file(disk, suffix):
+    paths = disk.list_paths(f"/data/groups/{METADATA_GROUP}")
+    return max(path for path in paths if path.endswith(suffix) and any(disk.content(path)))
+
+
+def flip_last_byte(disk, path):
+    disk.flip(path, len(disk.content(path).rstrip(b"\0")) - 1)
+
+
+def remove_folder(disk, path):
+    disk.rmtree(path.rpartition("/")[0])
+
+
+async def recover_metadata(site):
+    await advance(1)
+    await site.expect(lambda: list_outages(site) == [Trouble.METADATA_DAMAGED], "no finding")
+    await site.recover()
+    await site.start()
+    await site.settle()
+    await site.expect(lambda: not list_outages(site), "the finding stays")
+    await site.restart(*site.settings)
+    await site.settle()
+    assert site.values(1, b"k") == VALUES
+
+
+@pytest.mark.parametrize(
+    ("suffix", "has_snapshot"), [(".log", False), (".log", True), ("/state", True)]
+)
+@pytest.mark.parametrize("damage", [make_unreadable, garble, remove, remove_folder])
+def test_a_single_broker_recovers_from_any_damaged_file_of_its_metadata(
+    damage, suffix, has_snapshot, caplog
+):
+    async def test(site):
+        await fill(site, 1)
+        if has_snapshot:
+            await take_snapshot(site)
+        await site.change("metadata.log.max.record.bytes.between.snapshots", 1 << 20)
+        await site.change("log.retention.ms", 10**12)
+        await advance(2)
+        await site.halt()
+        path = find_metadata_file(site.disks[1], suffix)
+        damage(site.disks[1], path)
+        site.launch(1)
+        await recover_metadata(site)
+        assert site.broker().parts.settings.log_retention_ms == 10**12
+        errors = [record.getMessage() for record in caplog.records if record.levelname == "ERROR"]
+        name = METADATA_GROUP if damage in (remove, remove_folder) else path.rpartition("/")[2]
+        assert any(name in error and "quorate recover" in error for error in errors), errors
+
+    run(1, test, *[SNAPSHOTS] * has_snapshot)
+
+
+def test_a_running_single_broker_restores_the_metadata_from_its_memory():
+    async def test(site):
+        await fill(site, 1)
+        disk = site.disks[1]
+        disk.unlink("/data/raft/metadata")
+        disk.flip(find_metadata_file(disk, ".log"), 100)
+        await recover_metadata(site)
+
+    run(1, test, SCRUBS)
+
+
+def test_a_damaged_last_record_of_the_metadata_does_not_pass_for_a_torn_write():
+    """The broker would delete the logs of a topic that the record has created."""
+
+    async def test(site):
+        await fill(site, 1)
+        await advance(2)
+        disk = site.disks[1].snapshot()
+        await site.halt()
+        site.disks[1] = disk
+        flip_last_byte(disk, find_metadata_file(disk, ".log"))
+        site.launch(1)
+        await recover_metadata(site)
+
+    run(1, test)
+
+
+@pytest.mark.parametrize("is_log_intact", [True, False])
+def test_a_topic_that_is_newer_than_the_spare_metadata_keeps_its_records(is_log_intact):
+    async def test(site):
+        await advance(2)
+        disk = site.disks[1]
+        old = disk.content("/data/raft/metadata")
+        cluster_id = site.broker().context.image.cluster_id
+        log = await fill(site, 1)
+        await site.halt()
+        replace_file(disk, "/data/raft", "metadata", old)
+        segment = find_metadata_file(disk, ".log")
+        if is_log_intact:  # apart from a record that the spare copy has
+            disk.flip(segment, disk.content(segment).index(cluster_id.encode()))
+        else:
+            disk.unlink(segment)
+        site.launch(1)
+        if is_log_intact:
+            await recover_metadata(site)
+            return
+        await advance(5)
+        await site.recover()
+        await site.start()
+        await advance(30)
+        kept = log.path.replace("/groups/", "/retired/") + ".unlisted.1"
+        content = b"".join(disk.content(f"{kept}/{segment.name}") for segment in log.segments)
+        assert all(value in content for value in VALUES)
+
+    run(1, test)
+
+
+def test_a_cluster_of_several_brokers_keeps_no_spare_metadata():
+    async def test(site):
+        await site.halt(1)
+        replace_file(site.disks[1], "/data/raft", "metadata", b"from the time as a single broker")
+        await site.start()
+        await site.expect(lambda: not site.disks[1].exists("/data/raft/metadata"), "it stays")
+
+    run(3, test)
+
+
+def test_the_intact_segments_of_a_damaged_replica_outlive_its_only_other_replica():
+    """The other disk is lost before the damaged replica has copied anything from it."""
+
+    async def test(site):
+        log = await fill(site, 2, 1)
+        await site.halt(1, 2)
+        site.disks[1].unlink(f"{log.path}/{log.segments[0].name}")
+        intact = VALUES[log.segments[1].base_offset :]
+        site.launch(1)
+        await site.expect(lambda: site.list_retired(1), "the replica is not set aside")
+        site.wipe(2)
+        await site.start()
+        await advance(60)
+        await site.recover()
+        await site.settle()
+        assert site.values(1, b"k") == intact != []
+
+    run(3, test)
 
 
 @pytest.mark.parametrize("other", ["unreadable too", "stopped", "replaced"])

@@ -9,6 +9,7 @@
     taken-over                       present until the metadata records that the cluster is a copy
     location                         where a broker with an object store last used this directory
     raft/state.log                   terms and votes of all groups: `vote_journal`
+    raft/metadata                    a single broker's spare copy of the metadata: `metadata.spare`
     appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
     copied                           exists until a copied directory has all of its replicas again
@@ -430,6 +431,13 @@ class DataDir:
         source = self.group_path(topic_id, partition)
         target = self._unused_retired_path(f"{posixpath.basename(source)}.{reason}")
         quarantine_log(self._disk, source, target, pair)
+        return target
+
+    def move_group(self, topic_id: uuid.UUID, partition: int, reason: str) -> str:
+        """Like `retire_group`, but no empty log takes the place. Blocking."""
+        source = self.group_path(topic_id, partition)
+        target = self._unused_retired_path(f"{posixpath.basename(source)}.{reason}")
+        move_folder(self._disk, source, target)
         return target
 
     def salvage_group(self, topic_id: uuid.UUID, partition: int, salvage: Salvage) -> None:

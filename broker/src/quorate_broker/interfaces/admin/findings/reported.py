@@ -66,14 +66,15 @@ MEANINGS: Final[dict[str, Meaning]] = {
     Trouble.IS_CLONE: Meaning(Severity.OUTAGE, "{reason}.", (Remedy.STOP_CLONE,)),
     Trouble.METADATA_LOST: Meaning(
         Severity.OUTAGE,
-        "Broker {broker} has lost the cluster's metadata in {reason}, and no other broker has it. "
-        "The topics' files are kept. Restore the disk from a copy, or a backup into a new cluster.",
-        (Remedy.REATTACH_DISK, Remedy.START_EMPTY),
+        "Broker {broker} has lost the cluster's metadata, and no other broker has it: {reason}. "
+        "The topics' records are kept, and `quorate retired list` leads to them. Restore the disk "
+        "from a copy, or a backup into a new cluster.",
+        (Remedy.REATTACH_DISK, Remedy.RESCUE_RECORDS, Remedy.START_EMPTY),
     ),
     Trouble.METADATA_DAMAGED: Meaning(
         Severity.OUTAGE,
-        "The only log of the cluster's metadata, {reason} on broker {broker}, has lost its "
-        "checkpoint. Its records are intact, but nothing shows whether the newest are missing.",
+        "The only log of the cluster's metadata, on broker {broker}, was damaged: {reason}. The "
+        "broker has restored it, but nothing shows whether the newest changes are missing.",
         (Remedy.REATTACH_DISK, Remedy.RECOVER),
     ),
     Trouble.COMPACTION_OVERDUE: Meaning(
