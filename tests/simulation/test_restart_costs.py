@@ -4,7 +4,9 @@ The counts cover all three brokers. A cost that grows with the number of partiti
 duration of an outage, exceeds these limits.
 """
 
+import asyncio
 import collections
+import contextlib
 import dataclasses
 
 import pytest
@@ -15,11 +17,14 @@ from quorate_broker.core.raft.lending import RaftLoan
 from quorate_broker.core.raft.state import Role
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import fetch
+from quorate_broker.interfaces.net.clients.server import Server
 from quorate_broker.interfaces.net.peers.mesh import Mesh
+from quorate_broker.node.listeners import Listeners
 from quorate_broker.runtime.data_path import client_lending
 from quorate_broker.runtime.data_path.data_path import DataPath
 from quorate_broker.runtime.replicas import election_gate
 from quorate_broker.runtime.replicas.partition_health import HealthScan
+from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
 from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker.simulation.whole import options
 from quorate_testkit.broker.simulation.whole.clients import TOPIC, Client
@@ -384,6 +389,57 @@ def test_the_gate_opens_only_when_clients_can_find_every_new_leader(monkeypatch)
         assert found == {2, 3}
 
     Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_after_a_restart_of_all_the_gate_also_waits_for_the_elections_of_others(monkeypatch):
+    monkeypatch.setitem(vars(RESTARTS), "many_elections", 20)
+
+    def story(brokers):
+        for machine in brokers.machines:
+            machine.kill()
+        brokers._pass(10_000)
+        monkeypatch.setattr(Partition, "take_turn", lambda *_: None)
+        monkeypatch.setattr(election_gate.ElectionGate, "election_queued", lambda *_: None)
+        brokers.start(*brokers.machines)
+        first = brokers.machines[0]
+        brokers._until(lambda: first.parts and first.node.serving, 5 * SECOND, "no start")
+        gate = first.parts.replica_manager.scheduler.election_gate
+        assert gate.is_closed
+        brokers._until(lambda: not gate.is_closed, SECOND, "stalled elections keep it closed")
+
+    Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_only_a_broker_that_leads_lets_clients_connect_before_it_serves(monkeypatch):
+    bound = set()
+
+    async def record(server):
+        bound.add(server.context.me)
+
+    def restart(brokers, *machines):
+        for machine in machines:
+            machine.kill()
+        brokers.wait(3)
+        bound.clear()
+        brokers.start(*machines)
+        brokers.wait(2)
+        for machine in machines:
+            with machine.loop.entered():  # simulated nodes have no `Listeners` of their own
+                Listeners(contextlib.AsyncExitStack(), machine.loop, machine.node.broker)
+        brokers.wait(1)
+        assert not any(one.node.serving for one in machines)
+
+    def story(brokers):
+        monkeypatch.setattr(Server, "bind", record)
+        monkeypatch.setattr(ReplicaReconciler, "wait_until_open", lambda _: asyncio.Event().wait())
+        restart(brokers, brokers.machines[0])
+        assert not bound
+        restart(brokers, *brokers.machines)
+        assert bound == {1, 2, 3}
+
+    Brokers(12, 0, story).run()
 
 
 @pytest.mark.usefixtures("counts")

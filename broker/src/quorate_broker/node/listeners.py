@@ -38,9 +38,29 @@ class Listeners:
         for each in self._servers:
             each.lending = None if broker.data_path is None else broker.data_path.clients
             stack.push_async_callback(each.close)
+        self._binding = tasks.create_task(self._bind_for_leaders(), name="bind listeners")
+        stack.callback(self._binding.cancel)
+
+    async def _bind_for_leaders(self) -> None:
+        """Let clients connect and wait as soon as this broker leads a partition.
+
+        That happens before it serves only if no other broker could lead, as after a restart of all
+        brokers. A refused client would gain nothing elsewhere, and would back off for a second.
+        """
+        controller = self._broker.parts.controller
+        replicas = self._broker.parts.replica_manager
+
+        def is_needed() -> bool:
+            partitions = (each for each in replicas if each is not controller.partition)
+            return any(each.is_leader for each in partitions)
+
+        await controller.changes.until(lambda: controller.caught_up and is_needed())
+        for each in self._servers:
+            await each.bind()
 
     async def open(self, security: SecurityState) -> list[server.Server]:
         """Serve clients, and return the Kafka listeners. Raises OSError if a port is in use."""
+        self._binding.cancel()
         _follow_limits(self._broker.parts, self._servers)
         for each in self._servers:
             await each.open()

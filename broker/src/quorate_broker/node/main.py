@@ -360,6 +360,7 @@ class Node:
                 stack.callback(tasks.create_task(following, name="pod info").cancel)
             await self._wait_for_replicas_and_users(member)
             await self._authorization.follow(parts.controller)
+            parts.replica_manager.scheduler.await_first_leaders()
             if ports is not None:
                 await self._open_ports(member, ports)
             self._view.serving = self._has_served = True

@@ -21,8 +21,8 @@ class ElectionGate(RequestGate):
     def __init__(self, now_ms: int) -> None:
         super().__init__()
         self.leaderless: set[Partition] = set()
-        """The partitions that have lost their connection to the leader, and have no new leader
-        that serves clients. They count even before their election timers fire."""
+        """The partitions that have lost their connection to the leader or were just opened, and
+        have no leader that serves clients. They count even before their election timers fire."""
         self._elected: set[Partition] = set()
         self._admitted_ms = self._progress_ms = now_ms
 

@@ -87,6 +87,16 @@ class Scheduler:
         if gate.is_closed and not (gate.leaderless or self.elections):
             gate.elections_ended(self._clock.monotonic_ms())
 
+    def await_first_leaders(self) -> None:
+        """Closes the election gate of a starting broker if many partitions still need a leader.
+
+        Most of their elections run on other brokers, so this broker's queue does not count them.
+        """
+        leaderless = [
+            each for each in self._deadlines if not (each.state.serving or self._is_led(each))
+        ]
+        self.election_gate.leaders_lost(leaderless, self._clock.monotonic_ms())
+
     def enqueue(self, turns: Turns, partition: Partition, start: Start) -> None:
         """Calls `start` when it is the partition's turn."""
         turns.add(partition, self._prioritize(partition), start)

@@ -63,6 +63,12 @@ def bind(host: str, port: int, backlog: int) -> list[socket.socket]:
     return descriptors.limit_sockets(opened)
 
 
+def queue_connections(server: asyncio.Server, backlog: int) -> None:
+    """Let the kernel complete the connections to a server that does not accept them yet."""
+    for each in getattr(server, "_sockets", ()):  # see `descriptors.limit_server`
+        each.listen(backlog)
+
+
 async def stop_accepting(server: asyncio.Server) -> None:
     """Stop accepting connections, and wait until `connection_made` has run for the accepted ones.
 

@@ -262,3 +262,16 @@ def test_a_request_to_a_broker_that_has_failed_closes_its_connection_quietly(cap
 
     asyncio.run(run())
     assert "internal error" not in caplog.text
+
+
+async def test_a_client_of_a_bound_listener_waits_until_it_opens() -> None:
+    async with serving(StubNode()) as other:
+        listener = dataclasses.replace(other.listener, port=0)
+        server = Server(other.context, listener, other.limits, other.tasks)
+        await server.bind()
+        client = await KafkaClient.connect(server.port)
+        assert server.connections == 0
+        await server.open()
+        assert (await client.ask(metadata.MetadataRequest(), 9)).brokers
+        await client.close()
+        await server.close()

@@ -150,8 +150,10 @@ class Server:
     def has_java_clients(self) -> bool:
         return any(one.software.startswith("apache-kafka-java ") for one in self._connections)
 
-    async def open(self) -> None:
-        """Bind the port and start accepting connections."""
+    async def bind(self) -> asyncio.Server:
+        """Bind the port. Until `open`, connections wait in the kernel's backlog."""
+        if self._listening is not None:
+            return self._listening
         self._listening = await asyncio.get_running_loop().create_server(
             self._accept,
             listening.hosts(self.listener.host),
@@ -160,10 +162,16 @@ class Server:
             start_serving=False,
         )
         descriptors.limit_server(self._listening)
+        listening.queue_connections(self._listening, _BACKLOG)
+        return self._listening
+
+    async def open(self) -> None:
+        """Bind the port if necessary, and start accepting connections."""
+        server = await self.bind()
         self._sweep()
         if self.tls is not None:
             self.tls.open()
-        await self._listening.start_serving()
+        await server.start_serving()
 
     def _accept(self) -> asyncio.BufferedProtocol:
         rates = self.context.quota_manager.connections
