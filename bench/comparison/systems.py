@@ -145,7 +145,7 @@ class Quorate:
         """Runs `quorate-broker dev` of this version on the ports of the stopped brokers, and yields
         its process id."""
         first = self._cluster.nodes[1]
-        names = ("port", "admin-port", "proxy-port", "rpc-port", "registry-port")
+        names = ("port", "admin-port", "proxy-port", "rpc-port")
         command = [
             *(processes.broker_python(), "-m", "quorate_broker", "dev"),
             *(f"--nodes={len(self._cluster.nodes)}", f"--data={self._folder / 'dev'}"),
@@ -153,8 +153,7 @@ class Quorate:
             *(f"--set={setting}" for setting in self._more_settings),
         ]
         variables = processes.make_environment(self._cluster.sources[1], with_testkit=False)
-        nowhere = subprocess.DEVNULL
-        with subprocess.Popen(command, env=variables, stdout=nowhere, stderr=nowhere) as dev:
+        with subprocess.Popen(command, env=variables, stdout=subprocess.DEVNULL) as dev:
             try:
                 yield dev.pid
             finally:
