@@ -29,9 +29,11 @@ class FairQueue(Generic[T]):
 
     def take(self) -> T:
         """Removes the next item. The queue must not be empty."""
-        owner, queue = self._queues.popitem(last=False)
-        item = queue.popleft()
+        owner = next(iter(self._queues))
+        queue = self._queues[owner]
         self._count -= 1
-        if queue:
-            self._queues[owner] = queue
-        return item
+        if len(queue) > 1:
+            self._queues.move_to_end(owner)
+        else:
+            del self._queues[owner]
+        return queue.popleft()

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import gc
 import logging
 import math
@@ -107,6 +108,8 @@ class PassMeter:
         """Whether the loop waits for events."""
         self._began_s = cpu_s()
         """The CPU time at which this pass began, which also identifies the pass."""
+        self._alarm_s = math.inf
+        self._ring: Callable[[], object] = object
         self._seen: list[Work] = []
         self._collecting_s = 0.0
         self._longest_s = self._longest_before_s = 0.0
@@ -115,8 +118,8 @@ class PassMeter:
         self._seconds: dict[str, float] = {}
         self._lines = LogRateLimit(LINES_PER_WINDOW, WINDOW_S * 1000)
 
-    def end_pass(self) -> None:
-        """Ends a pass, and begins the next one."""
+    def end_pass(self) -> bool:
+        """Ends a pass, and begins the next one. Returns whether the alarm has rung."""
         before_s = self._began_s
         self._began_s = self._cpu_s()
         if (spent_s := self._began_s - before_s) >= self.election_s * LONG_SHARE:
@@ -126,11 +129,16 @@ class PassMeter:
         self._collecting_s = 0.0
         if self._seen:
             self._seen = []
+        if self._began_s < self._alarm_s:
+            return False
+        self._alarm_s = math.inf
+        self._ring()
+        return True
 
-    @property
-    def began_s(self) -> float:
-        """The thread's CPU time at the beginning of this pass."""
-        return self._began_s
+    def set_alarm(self, cpu_s: float, ring: Callable[[], object]) -> None:
+        """Lets `end_pass` call `ring` once, after so much CPU time from this pass on."""
+        self._alarm_s = self._began_s + cpu_s
+        self._ring = ring
 
     def look(self) -> None:
         """Notes what the loop is doing, for the case that this pass becomes a long one."""
@@ -182,7 +190,8 @@ class _Selector(selectors.DefaultSelector):
         self._load = load
 
     def select(self, timeout: float | None = None) -> Events:
-        self._meter.end_pass()
+        if self._meter.end_pass():
+            timeout = 0  # asyncio has chosen the timeout without knowing the alarm's callback
         self._meter.is_waiting = True
         began_s = self._load.now_s()
         try:
@@ -199,24 +208,16 @@ class MeteredLoop(ClientLoop):
     def __init__(self) -> None:
         self.meter = PassMeter(time.thread_time, self.time)
         self.load = LoopLoad(time.thread_time, self.time)
-        self._chore: tuple[float, Callable[[], None]] | None = None
-        super().__init__(_Selector(self.meter, self.load), time.thread_time)
-
-    def call_after_work(self, cpu_s: float, chore: Callable[[], None]) -> None:
-        """Like `call_later`, but in CPU time. The call replaces one that is not due yet."""
-        self._chore = self.meter.began_s + cpu_s, chore
-
-    def _process_events(self, events: Events) -> None:
-        super()._process_events(events)
-        if self._chore is not None and self.meter.began_s >= self._chore[0]:
-            self.call_soon(self._chore[1])
-            self._chore = None
+        super().__init__(_Selector(self.meter, self.load))
 
 
 def call_after_work(cpu_s: float, chore: Callable[[], None]) -> None:
-    """See `MeteredLoop.call_after_work`. A loop without a meter never calls `chore`."""
+    """Like `call_later`, but in the loop's CPU time. The call replaces one that is not due yet.
+
+    A loop without a meter never calls `chore`.
+    """
     if isinstance(loop := asyncio.get_running_loop(), MeteredLoop):
-        loop.call_after_work(cpu_s, chore)
+        loop.meter.set_alarm(cpu_s, functools.partial(loop.call_soon, chore))
 
 
 def report() -> PassReport | None:

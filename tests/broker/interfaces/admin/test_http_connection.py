@@ -11,6 +11,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from quorate_broker.interfaces.web import http_connection, serve
+from quorate_testkit.waiting import until
 
 HOST = "127.0.0.1"
 PATIENCE_SECONDS = 10
@@ -109,6 +110,29 @@ async def test_an_address_that_leaks_connections_does_not_keep_another_one_out(
             assert status in await reader.readline()
         for _, writer in (*leaked, probe):
             writer.close()
+
+
+async def test_leaked_connections_make_room_for_a_client_at_their_address(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(http_connection, "STALLED_SECONDS", 600)
+    monkeypatch.setattr(http_connection, "MAX_CONNECTIONS", 64)
+    monkeypatch.setattr(http_connection, "MAX_SERVED", 32)
+    monkeypatch.setattr(serve, "CHECK_SECONDS", 600)
+    app = Starlette(routes=[Route("/", echo)])
+    async with asyncio.timeout(PATIENCE_SECONDS), serve.serving(app, HOST, 0) as server:
+        leaked = [await asyncio.open_connection(HOST, server.port) for _ in range(40)]
+        connections = server._server.server_state.connections
+        await until(lambda: len(connections) == 40)
+        for now_s in (0, http_connection.STALLED_S):
+            for connection in list(connections):
+                connection.close_if_stalled(now_s)
+        reader, writer = await asyncio.open_connection(HOST, server.port)
+        writer.write(b"GET / HTTP/1.1\r\nHost: any\r\n\r\n")
+        assert b"200" in await reader.readline()
+        assert len(connections) == 31
+        for _, each in (*leaked, (reader, writer)):
+            each.close()
 
 
 async def test_a_half_closed_client_gets_its_response() -> None:

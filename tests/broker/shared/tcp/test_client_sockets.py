@@ -14,11 +14,12 @@ from quorate_broker.shared.tcp.client_sockets import SOCKETS_PER_PASS, SOCKETS_S
 
 
 class Sockets:
-    """A loop whose CPU time passes only while it reads."""
+    """A loop whose time passes only while it reads."""
 
     def __init__(self, stack: contextlib.ExitStack) -> None:
-        self.cpu_s = self.cost_s = 0.0
-        self.loop = client_sockets.ClientLoop(selectors.DefaultSelector(), lambda: self.cpu_s)
+        self.now_s = self.cost_s = 0.0
+        self.loop = client_sockets.ClientLoop(selectors.DefaultSelector())
+        self.loop.time = lambda: self.now_s
         self._stack = stack
         self._served: list[str] = []
         stack.callback(self.loop.close)
@@ -33,7 +34,7 @@ class Sockets:
 
     def _read(self, near: socket.socket, name: str) -> None:
         near.recv(1, socket.MSG_DONTWAIT)
-        self.cpu_s += self.cost_s
+        self.now_s += self.cost_s
         self._served.append(name)
 
     def run_pass(self) -> list[str]:
@@ -84,6 +85,16 @@ def test_a_broker_that_gets_the_descriptor_of_a_former_client_goes_first(sockets
     former.close()
     assert sockets.add_ready("broker", is_client=False).fileno() == descriptor
     assert sockets.run_pass() == ["broker", "crowd"]
+
+
+def test_a_reset_runs_before_the_callbacks_of_the_next_pass_and_needs_no_pass_of_its_own(sockets):
+    calls = []
+    client_sockets.reset_after_pass(sockets.loop, lambda: calls.append("reset"))
+    assert not sockets.loop._ready
+    sockets.loop.call_soon(calls.append, "callback")
+    for _ in range(2):
+        sockets.run_pass()
+    assert calls == ["reset", "callback"]
 
 
 def test_a_port_accepts_a_limited_number_of_connections_in_a_pass(sockets):

@@ -22,7 +22,7 @@ from uvicorn.protocols.http import h11_impl
 
 from quorate_broker.core.security.principal import ANONYMOUS
 from quorate_broker.shared.tcp import tls, traffic, writing
-from quorate_broker.shared.tcp.admission import Places
+from quorate_broker.shared.tcp.admission import STALLED_S, Places
 
 STALLED_SECONDS = 60.0
 HEADER_SECONDS = 10.0
@@ -35,6 +35,8 @@ has a reserve for their address."""
 MAX_SERVED = 1_000
 """From this number of connections on, requests get the status 503. That spares the addresses with
 few connections, such as those of probes, of the operator and of other brokers."""
+_SPARE_PARTS = 16
+"""Idle connections are closed early to keep this part of `MAX_SERVED` free."""
 HALF_CLOSED_SECONDS = 3.0
 
 
@@ -101,6 +103,18 @@ class HttpConnection(h11_impl.H11Protocol):
             self._unsent = unsent
         elif now - self._last_traffic_s >= STALLED_SECONDS:
             self.transport.abort()
+        elif now - self._last_traffic_s >= STALLED_S and not unsent and self._is_in_the_way:
+            self._places.discard(self)
+            self.transport.abort()
+
+    @property
+    def _is_in_the_way(self) -> bool:
+        """Whether the connection has no request, the port is nearly full, and the client's address
+        has many connections."""
+        is_idle = self.cycle is None or self.cycle.response_complete
+        is_crowded = len(self._places) > MAX_SERVED - MAX_SERVED // _SPARE_PARTS
+        has_many = self._places.find_limit(self._host, MAX_CONNECTIONS) == MAX_CONNECTIONS
+        return is_idle and is_crowded and has_many
 
     @property
     def _is_within_header(self) -> bool:

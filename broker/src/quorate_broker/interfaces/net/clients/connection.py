@@ -42,7 +42,7 @@ from quorate_broker.interfaces.net.clients.connection_loan import ConnectionLoan
 from quorate_broker.interfaces.net.clients.connection_server import ConnectionServer
 from quorate_broker.interfaces.net.clients.request_decoder import RequestDecoder
 from quorate_broker.interfaces.net.clients.request_time import RequestTimer
-from quorate_broker.interfaces.net.clients.roster import find_application
+from quorate_broker.interfaces.net.clients.roster import Application, find_application
 from quorate_broker.interfaces.net.clients.session import NotAuthenticated, Session
 from quorate_broker.interfaces.net.clients.slot import Slot
 from quorate_broker.interfaces.net.clients.throttling import ConnectionThrottle
@@ -84,6 +84,7 @@ class Connection(asyncio.BufferedProtocol):
         """The longest unsent buffer, whose memory stays until its last byte is sent."""
         self._memory = server.context.response_memory
         self.client_id = ""
+        self._application: Application | None = None
         self.used_ms = 0
         """When the last request started in Python."""
         self.estimated_bytes = 0
@@ -464,8 +465,18 @@ class Connection(asyncio.BufferedProtocol):
         if begun < self._limits.max_started_per_connection and self._server.scheduler.try_start():
             return True
         self._is_deferred = True
-        self._server.scheduler.defer(self._resume_deferred, find_application(self))
+        self._server.scheduler.defer(self._resume_deferred, self._find_application())
         return False
+
+    def _name_client(self, client_id: str) -> None:
+        if client_id != self.client_id:
+            self.client_id = client_id
+            self._application = None
+
+    def _find_application(self) -> Application:
+        if self._application is None:
+            self._application = find_application(self)
+        return self._application
 
     @property
     def _must_queue_for_memory(self) -> bool:
@@ -525,7 +536,7 @@ class Connection(asyncio.BufferedProtocol):
             find_quota_room=self._throttle.find_fetch_room if self._quotas.is_active else None,
         )
         self._previous_api_key = header.api_key
-        self.client_id = header.client_id or ""
+        self._name_client(header.client_id or "")
         self.used_ms = self._server.context.clock.monotonic_ms()
         if self.is_on_trial and not self._server.end_trial(self):
             return
@@ -592,7 +603,7 @@ class Connection(asyncio.BufferedProtocol):
             self._timer.measure(self._finish, slot, pending)
         else:
             resume = functools.partial(self._finish_in_turn, slot, pending)
-            self._server.answers.defer(resume, find_application(self))
+            self._server.answers.defer(resume, self._find_application())
 
     def _finish(self, slot: Slot, pending: Pending[object]) -> None:
         try:
