@@ -2,8 +2,10 @@
 
 import copy
 import dataclasses
+import importlib
 import inspect
 import pickle
+import sys
 import weakref
 
 import msgspec
@@ -122,3 +124,28 @@ def test_a_method_is_compiled_only_at_its_first_use():
     assert list_compiled() == ["__init__"]
     assert point in {Point(1)}
     assert list_compiled() == ["__init__", "__eq__", "__hash__"]
+
+
+def test_fields_are_there_before_the_first_instance(dataclass):
+    def declare():
+        @dataclass(frozen=True, slots=True)
+        class Point:
+            x: int
+            y: int = 2
+
+        return Point
+
+    assert declare().__match_args__ == ("x", "y")
+    assert [field.name for field in dataclasses.fields(declare())] == ["x", "y"]
+    assert msgspec.to_builtins(msgspec.json.decode(b'{"x": 1}', type=declare())) == {"x": 1, "y": 2}
+    assert not hasattr(declare()(1), "__dict__")
+
+
+def test_the_methods_of_all_classes_of_a_broker_can_be_compiled():
+    """The standard decorator would refuse a mistake, such as a mutable default, at the import."""
+    importlib.import_module("quorate_broker.node")
+    own = [module for name, module in sys.modules.items() if name.startswith("quorate_broker.")]
+    values = (value for module in own for value in vars(module).values())
+    classes = {cls for cls in values if isinstance(cls, type) and dataclasses.is_dataclass(cls)}
+    assert len(classes) > 200
+    assert all(inspect.isfunction(cls.__init__) for cls in classes)

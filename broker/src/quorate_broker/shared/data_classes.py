@@ -2,8 +2,10 @@
 
 The standard decorator compiles up to six methods for each class while its module is imported. A
 broker has hundreds of such classes, so that would take a third of its start, although most of the
-methods are never called. The classes are ordinary dataclasses for `field`, `fields`, `replace` and
-msgspec. A standard frozen dataclass cannot inherit from them, and `InitVar` is not supported.
+methods are never called. Most classes also collect their fields only at their first use.
+
+The classes are ordinary dataclasses for `field`, `fields`, `replace` and msgspec. A standard frozen
+dataclass cannot inherit from them, and `ClassVar`, `InitVar` and `KW_ONLY` are not supported.
 """
 
 from __future__ import annotations
@@ -18,6 +20,8 @@ from typing import Any, NoReturn, TypeVar, dataclass_transform
 T = TypeVar("T")
 Namespace = dict[str, Any]
 
+_ABOUT_FIELDS = ("__dataclass_fields__", "__dataclass_params__", "__match_args__")
+_NOT_WITH_SLOTS = ("__dict__", "__weakref__")
 _ORDER = {"__lt__": "<", "__le__": "<=", "__gt__": ">", "__ge__": ">="}
 _FROM_FACTORY = object()
 """The default of a parameter whose field has a `default_factory`."""
@@ -34,13 +38,16 @@ def dataclass(  # noqa: PLR0913 - the options of the standard decorator
     weakref_slot: bool = False,
 ) -> Callable[[type[T]], type[T]]:
     """Declares a dataclass. A method that the class defines itself is kept."""
-    collect_fields = dataclasses.dataclass(
-        init=False, repr=False, eq=False, kw_only=kw_only, slots=slots, weakref_slot=weakref_slot
+    collect_fields = functools.partial(
+        dataclasses.dataclass, init=False, repr=False, eq=False, kw_only=kw_only
     )
 
     def decorate(cls: type[T]) -> type[T]:
         cls.__doc__ = cls.__doc__ or cls.__name__  # the standard text is slow to derive
-        made = collect_fields(cls)
+        if slots and not (weakref_slot or dataclasses.is_dataclass(cls)):
+            made = _add_slots(cls, collect_fields)
+        else:
+            made = collect_fields(cls, slots=slots, weakref_slot=weakref_slot)
         methods: Namespace = {"__init__": _Uncompiled(made, _compile_init), "__repr__": _describe}
         if eq:
             methods["__eq__"] = _Uncompiled(made, _compile_eq)
@@ -56,6 +63,42 @@ def dataclass(  # noqa: PLR0913 - the options of the standard decorator
         return made
 
     return decorate
+
+
+def _add_slots(cls: type[T], collect_fields: Callable[[type], type]) -> type[T]:
+    """Returns a copy of a class that inherits no fields, with a slot for each annotation."""
+    annotations = vars(cls).get("__annotations__", {})
+    body = {name: value for name, value in vars(cls).items() if name not in _NOT_WITH_SLOTS}
+    declared = {name: body.pop(name) for name in annotations if name in body}
+    body |= {"__slots__": tuple(annotations), "__qualname__": cls.__qualname__}
+    metaclass: Any = type(cls)
+    made: type[T] = metaclass(cls.__name__, cls.__bases__, body)
+
+    def collect() -> None:
+        """Lets the standard decorator work on a class of its own, so that threads may race."""
+        about = {"__annotations__": annotations, "__module__": made.__module__, "__doc__": "-"}
+        collected = collect_fields(type(made.__name__, (), declared | about))
+        assert len(dataclasses.fields(collected)) == len(annotations), f"{made} has a pseudo-field"
+        for name in _ABOUT_FIELDS:
+            setattr(made, name, getattr(collected, name))
+
+    for name in _ABOUT_FIELDS:
+        setattr(made, name, _Uncollected(name, collect))
+    return made
+
+
+class _Uncollected:
+    """Stands in for one of `_ABOUT_FIELDS`. Its first lookup replaces all of them."""
+
+    __slots__ = ("_collect", "_name")
+
+    def __init__(self, name: str, collect: Callable[[], None]) -> None:
+        self._name = name
+        self._collect = collect
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        self._collect()
+        return getattr(owner, self._name)
 
 
 class _Uncompiled:
