@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
-from quorate_broker.features.retired import routes, shapes
-from quorate_broker.interfaces.admin.http.openapi import Endpoint
+from quorate_broker.features.retired import shapes
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.feature import Feature, Requests
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
+
+if TYPE_CHECKING:
+    from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 TIMEOUT_MS = 25_000
 """A list measures every file of a replaced disk. This is shorter than the CLI's timeout."""
@@ -29,6 +31,8 @@ class RetiredFeature(Feature):
         return {shapes.METHOD: self._serve}
 
     def routes(self) -> list[Endpoint]:
+        from quorate_broker.features.retired import routes
+
         return routes.routes(self)
 
     def require_reader(self, client: Client, topic: str) -> None:

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import msgspec
 
-from quorate_broker.interfaces.admin.http.openapi import NonNegative
+from quorate_broker.interfaces.admin.http.responses import NonNegative
 
 METHOD = "retired-files"
 

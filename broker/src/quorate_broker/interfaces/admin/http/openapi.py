@@ -21,7 +21,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import BaseRoute, Route
 
 from quorate_broker.interfaces.admin.http import access
-from quorate_broker.interfaces.admin.http.responses import Error
+from quorate_broker.interfaces.admin.http.responses import Error, NonNegative
 from quorate_broker.shared import pacing
 
 Json = dict[str, Any]
@@ -29,7 +29,6 @@ MAX_INTEGER = 2**53 - 1
 """The largest integer that every JSON parser reads exactly. Integers in requests need a limit,
 because the messages between brokers cannot hold more than 64 bits."""
 Integer = Annotated[int, msgspec.Meta(ge=-MAX_INTEGER, le=MAX_INTEGER)]
-NonNegative = Annotated[int, msgspec.Meta(ge=0, le=MAX_INTEGER)]
 NonEmpty = Annotated[str, msgspec.Meta(min_length=1)]
 
 _REFERENCE = "#/components/schemas/{name}"

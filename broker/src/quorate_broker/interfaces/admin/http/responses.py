@@ -6,7 +6,9 @@ that only one route module builds is defined in that module.
 
 from __future__ import annotations
 
-from typing import Literal, TypedDict
+from typing import Annotated, Literal, TypedDict
+
+import msgspec
 
 from quorate_broker.core.metadata.next_steps import Finding
 from quorate_broker.interfaces.admin.brokers.balancer_summary import BalancerSummary, Room
@@ -346,3 +348,6 @@ MAX_TRANSACTIONS = 1_000
 
 MAX_PARTITIONS = 32
 """The maximum number of partitions that are listed for one transaction."""
+
+
+NonNegative = Annotated[int, msgspec.Meta(ge=0, le=MAX_INTEGER)]
