@@ -21,13 +21,10 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import BaseRoute, Route
 
 from quorate_broker.interfaces.admin.http import access
-from quorate_broker.interfaces.admin.http.responses import Error, NonNegative
+from quorate_broker.interfaces.admin.http.responses import MAX_INTEGER, Error, NonNegative
 from quorate_broker.shared import pacing
 
 Json = dict[str, Any]
-MAX_INTEGER = 2**53 - 1
-"""The largest integer that every JSON parser reads exactly. Integers in requests need a limit,
-because the messages between brokers cannot hold more than 64 bits."""
 Integer = Annotated[int, msgspec.Meta(ge=-MAX_INTEGER, le=MAX_INTEGER)]
 NonEmpty = Annotated[str, msgspec.Meta(min_length=1)]
 

@@ -350,4 +350,7 @@ MAX_PARTITIONS = 32
 """The maximum number of partitions that are listed for one transaction."""
 
 
+MAX_INTEGER = 2**53 - 1
+"""The largest integer that every JSON parser reads exactly. Integers in requests need a limit,
+because the messages between brokers cannot hold more than 64 bits."""
 NonNegative = Annotated[int, msgspec.Meta(ge=0, le=MAX_INTEGER)]
