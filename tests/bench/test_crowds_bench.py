@@ -28,9 +28,14 @@ def measured(rows, **scope):
     return Results(header, samples)
 
 
-def test_the_usual_run_has_every_value_of_every_dimension():
-    words = {word for name in series.SECTION.usual for word in name.split("-")}
-    assert words == {word for name in series.SECTION.cases for word in name.split("-")}
+def list_pairs(names):
+    of_quorate = (name.split("-") for name in names if not name.startswith("kafka"))
+    return {pair for words in of_quorate for pair in itertools.combinations(words, 2)}
+
+
+def test_the_usual_run_has_every_pair_of_values_and_kafka():
+    assert list_pairs(series.SECTION.usual) == list_pairs(series.SECTION.cases)
+    assert "kafka-tls" in series.SECTION.usual
     assert len(series.SECTION.cases) == 2 * 2 * 2 + 2
 
 

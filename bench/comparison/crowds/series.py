@@ -33,7 +33,11 @@ SECTION = Section(
     clients ({machine}). Kafka has a heap of 1 GiB. The [results file]({folder}/crowds.json) has
     each crowd, and how far it came.""",
     {one.name: CostCase(one.name, "", functools.partial(meeting.measure, one)) for one in MATRIX},
-    usual=("256-native-tls", "256-python-tls", "1024-native-plain", "kafka-tls"),
+    # Each pair of values occurs, and both data paths meet the hardest case: 256 MiB with TLS.
+    usual=(
+        *("256-native-tls", "256-python-tls", "256-python-plain"),
+        *("1024-native-plain", "1024-python-tls", "kafka-tls"),
+    ),
 )
 
 

@@ -39,6 +39,7 @@ _TRIAL_PARTS = 16
 PLAIN_BYTES = 16 << 10
 """The memory of a connection without its requests and responses."""
 NATIVE_TLS_BYTES = 36 << 10
+"""500 idle connections took 18 KiB each. One that waits also holds a TLS record of 16 KiB."""
 OPENSSL_BYTES = 80 << 10
 _SHED_BYTES = 2 * OPENSSL_BYTES
 """After the limit was lowered, a new connection displaces only this much, not the whole excess."""
