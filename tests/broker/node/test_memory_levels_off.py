@@ -8,7 +8,11 @@ from collections import Counter
 import pytest
 
 from quorate_broker.core.metadata import commands
+from quorate_broker.core.wire import batch
+from quorate_broker.core.wire.messages import offset_commit
+from quorate_broker.core.wire.messages.find_coordinator import FindCoordinatorRequest
 from quorate_broker.core.wire.messages.metadata import MetadataRequest
+from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.clients.kafka_client import (
     KafkaClient,
     fetch_request,
@@ -37,6 +41,47 @@ def count_objects():
 def count_files(folder):
     paths = (os.path.realpath(f"/proc/self/fd/{one}") for one in os.listdir("/proc/self/fd"))
     return sum(path.startswith(str(folder)) and "/groups/" in path for path in paths)
+
+
+def test_refused_requests_leave_no_cycles(tmp_path):
+    """A request that waits for long is frozen, so even a young collection would not free it."""
+
+    def count_errors():
+        return sum(isinstance(found, KafkaError) for found in gc.get_objects())
+
+    async def main():
+        async with real_node.running(tmp_path) as broker:
+            topic = await broker.create_topic("t")
+            client = await broker.connect()
+            unknown = batch.build(
+                [batch.Record(None, b"")],
+                timestamp_ms=0,
+                producer_id=7,
+                producer_epoch=0,
+                base_sequence=0,
+            )
+            partitions = [offset_commit.OffsetCommitRequestPartition(committed_offset=0)]
+            topics = [offset_commit.OffsetCommitRequestTopic(name="t", partitions=partitions)]
+            commit = offset_commit.OffsetCommitRequest(
+                group_id="g", generation_id_or_member_epoch=3, member_id="stranger", topics=topics
+            )
+
+            async def is_commit_refused():
+                await client.ask(FindCoordinatorRequest(key="g"), 1)
+                (answer,) = (await client.ask(commit, 7)).topics[0].partitions
+                return answer.error_code == ErrorCode.ILLEGAL_GENERATION
+
+            while not await is_commit_refused():
+                pass
+            before = count_errors()
+            for _ in range(20):
+                broker.partition(topic).refuse_new_producers(True)
+                response = await client.ask(produce_request("t", unknown), 9)
+                assert response.responses[0].partition_responses[0].error_code
+                assert await is_commit_refused()
+            assert count_errors() - before < 5
+
+    asyncio.run(main())
 
 
 @pytest.mark.needs("linux")

@@ -214,6 +214,15 @@ class KafkaError(Exception):
         """Whether a topic refuses writes until it is promoted."""
         return READ_ONLY in (self.message or "")
 
+    def detach(self) -> KafkaError:
+        """Returns this error without its traceback. Call it before keeping a caught error.
+
+        The traceback refers to the variables of all callers, and so usually to whatever keeps the
+        error. Only a full garbage collection may free such a cycle, with its whole request.
+        """
+        self.__context__ = self.__cause__ = None
+        return self.with_traceback(None)
+
     def __str__(self) -> str:
         return f"{self.code.name}: {self.message}" if self.message else self.code.name
 

@@ -216,7 +216,7 @@ class Coordinator:
             self._dispatch(result, ticket, command)
         except KafkaError as error:
             assert not result.records, "a rejected command must not write records"
-            result.answer(ticket, error)
+            result.answer(ticket, error.detach())
         group_id = getattr(command, "group_id", None)
         if group_id is not None and not result.records:
             self.classic.remove_if_unused(group_id)
@@ -335,7 +335,7 @@ class Coordinator:
         try:
             self.classic.handle(result, ticket, command)
         except KafkaError as error:  # the downgrade stays in effect even if the request fails
-            result.answer(ticket, error)
+            result.answer(ticket, error.detach())
 
     def _try_downgrade(self, result: OutcomeBuilder, group_id: str) -> bool:
         group = self.consumer.groups.get(group_id)

@@ -408,7 +408,7 @@ class Host:
                 self._partition.discard_verification(marker, version)
         except KafkaError as error:
             is_repeated = True
-            reply = error
+            reply = error.detach()
         if is_repeated or self._write(lambda: self._append_marker(marker, version)):
             self._hold(Outcome(replies=((ticket, reply),)))
         return future
@@ -557,7 +557,7 @@ class Host:
         try:
             self._partition.check_verified(outcome.producer)
         except KafkaError as error:
-            replies = tuple((ticket, error) for ticket, _ in outcome.replies)
+            replies = tuple((ticket, error.detach()) for ticket, _ in outcome.replies)
             return Outcome(replies=replies, deadline_ms=outcome.deadline_ms)
         return outcome
 

@@ -199,7 +199,7 @@ class Partition:
                 self.check_verified(ProducerIdAndEpoch(header.producer_id, header.producer_epoch))
             written = self._replica.propose(batch, header)
         except KafkaError as error:
-            future.set_exception(error)
+            future.set_exception(error.detach())
             self._kick()  # updates the replica's clock; a sole replica may get no other input
             return future
         self._ports.traffic.count_produced(self.group, len(batch), header.count)
@@ -269,7 +269,7 @@ class Partition:
                 index = replica.propose(raw, batches.parse_header(raw)).last_index
             self.discard_verification(marker, version)
         except KafkaError as error:
-            future.set_exception(error)
+            future.set_exception(error.detach())
             self._kick()  # the call may have recalled a loan
             return future
         result = AppendResult(replica.log.next_offset, replica.log.earliest_offset)

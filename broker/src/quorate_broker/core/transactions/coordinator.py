@@ -181,7 +181,7 @@ class Coordinator:
             reply = self._decide(result, command)
         except KafkaError as error:
             assert not result.records, "a rejected command must not write records"
-            reply = error
+            reply = error.detach()
         result.replies.append((ticket, reply))
         return self._build(result)
 

@@ -140,7 +140,7 @@ class MarkerRequests:
         try:
             answer = await self._requests.request(leader_id, body)
         except KafkaError as error:
-            return dict.fromkeys(places, error)
+            return dict.fromkeys(places, error.detach())
         except (PeerLost, TimeoutError) as error:
             return dict.fromkeys(places, KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)))
         return {
@@ -177,7 +177,7 @@ class MarkerRequests:
             try:
                 await self._context.end_transaction(*place, marker, version)
             except KafkaError as error:
-                errors[place] = error
+                errors[place] = error.detach()
 
         if len(places) == 1:  # usually the group's offsets, which then need no task
             await write(places[0])

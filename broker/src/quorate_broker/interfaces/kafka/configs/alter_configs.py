@@ -154,7 +154,7 @@ async def _alter(
                 wanted = edit(asked.configs, topic_settings.is_list)
                 changes[at] = _topic_change(context, asked.resource_name, wanted)
         except KafkaError as error:
-            refused[at] = error
+            refused[at] = error.detach()
     audited = Audited(context, call.client)
     for make, of_resources in (
         (commands.ChangeTopicConfigs, changes),

@@ -101,7 +101,7 @@ class Alter:
                     raise KafkaError(ErrorCode.INVALID_REQUEST, "The entity is named twice.")
                 changes[at] = change
             except KafkaError as error:
-                errors[at] = error
+                errors[at] = error.detach()
         if changes:
             make = functools.partial(
                 commands.AlterClientQuotas, validate_only=request.validate_only

@@ -208,6 +208,8 @@ class ValidatingAppender:
                 continue
             try:
                 appended = self._append_waiting(context, context.partition(*place), waiting)
+            except KafkaError as error:
+                waiting.future.set_exception(error.detach())
             except Exception as error:  # noqa: BLE001 - the future passes the error to the caller
                 waiting.future.set_exception(error)
             else:

@@ -122,7 +122,7 @@ def _find_unverified(
             view = lookup.find_leader(context, topic, index)
             verification = view.begin_verification(producer)
         except KafkaError as error:
-            refused[topic.id, index] = error
+            refused[topic.id, index] = error.detach()
             continue
         if verification is not None:
             found[topic.id, index] = topic.name, view, verification
@@ -173,7 +173,7 @@ async def _verify(  # noqa: PLR0913 - takes the request and the results of its c
         with context.batch_appender.reserve(size):
             error = await _ask(context, call, request.transactional_id, producer, unverified)
     except KafkaError as refusal:  # too many bytes are waiting; the producer will retry
-        error = refusal
+        error = refusal.detach()
     if error is None:
         appended = append({})
     else:
@@ -205,7 +205,7 @@ async def _ask(
         except KafkaError as error:
             is_ending = adds and error.code is ErrorCode.CONCURRENT_TRANSACTIONS
             if not is_ending or attempt == ATTEMPTS:
-                return error
+                return error.detach()
         else:
             return None
         await asyncio.sleep(PAUSE_S)

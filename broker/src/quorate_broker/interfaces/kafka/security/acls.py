@@ -94,7 +94,7 @@ class Create:
             try:
                 asked.append(_acl(creation))
             except KafkaError as error:
-                asked.append(error)
+                asked.append(error.detach())
         refused = await _create(context, call, [one for one in asked if isinstance(one, Acl)])
         errors = (refused.get(one) if isinstance(one, Acl) else one for one in asked)
         return acls.CreateAclsResponse(
@@ -129,7 +129,7 @@ async def _create(context: Context, call: Call, wanted: Sequence[Acl]) -> dict[A
             audit.warn_of_mistakes(part)
             del left[:size]
     except KafkaError as error:
-        return dict.fromkeys(left, error)
+        return dict.fromkeys(left, error.detach())
     return {}
 
 
@@ -149,7 +149,7 @@ class Delete:
             try:
                 filters[at] = _filter(wanted)
             except KafkaError as error:
-                results.append(error)
+                results.append(error.detach())
             else:
                 results.append(())
         if filters:

@@ -193,7 +193,7 @@ class _Fetch:
                 if error.code in RETRIABLE_ERRORS:
                     session.idle.clear_at(self._context.clock.monotonic_ms() + RETRY_MS)
                 else:
-                    found[partition] = error
+                    found[partition] = error.detach()
                 continue
             if delivery is not None and not delivery.acquired:  # it gets a response of its own
                 session.idle.discard(partition)

@@ -92,7 +92,7 @@ async def _try_election(context: Context, kind: int, place: TopicPartition) -> K
     try:
         await _elect(context, kind, topic, index)
     except KafkaError as error:
-        return error
+        return error.detach()
     return None
 
 
