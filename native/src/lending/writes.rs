@@ -10,7 +10,7 @@ use super::spec::{Limits, LoanId, Segment};
 /// that a thousand small partitions need little disk space.
 const LEAST_PREALLOCATION: u64 = 64 << 10;
 /// Writes that are not long go to blocks that were filled with zeros before, so that their sync
-/// changes no metadata. The zeros cover this many further writes of the current size.
+/// changes no metadata. The zeros cover at most this many further writes of the current size.
 const ZEROED_WRITES: u64 = 32;
 /// Writes below this size are synced in the append journal. A full batch of the Java producer is
 /// larger, so it is written only once.
@@ -49,6 +49,9 @@ pub enum Failure {
 pub struct Space {
     pub allocated: u64,
     zeroed: u64,
+    /// Where the last long write ended, or where the loan began. A long write gains nothing from
+    /// zeros, so a log gets only as many zeros as it has had short writes since then.
+    short_since: u64,
     pub is_direct: bool,
     buffered_until_ms: i64,
     busy_until_ms: i64,
@@ -61,6 +64,7 @@ impl Space {
             allocated: segment.allocated,
             journal_name: segment.journal_name.clone(),
             zeroed: 0,
+            short_since: segment.size,
             is_direct: false,
             buffered_until_ms: i64::MIN,
             busy_until_ms: i64::MIN,
@@ -91,8 +95,11 @@ impl Space {
         if syncs_segment {
             self.busy_until_ms = now_ms + BUSY_MS;
         }
-        if is_busy && !is_long && end > self.zeroed {
-            let ahead = (size * ZEROED_WRITES).max(LEAST_PREALLOCATION).min(chunk);
+        if is_long {
+            self.short_since = end;
+        } else if is_busy && end > self.zeroed {
+            let most = (size * ZEROED_WRITES).max(LEAST_PREALLOCATION).min(chunk);
+            let ahead = most.min(at - self.short_since);
             padded = (end + ahead).min(limits.segment_bytes).max(end);
         }
         let is_direct = is_busy && self.is_direct && chunk > 0 && now_ms >= self.buffered_until_ms;
@@ -136,8 +143,34 @@ mod tests {
             let write = space.plan(0, at, vec![vec![1; 20_000].into()], &spec.limits, now_ms);
             (!write.padding.is_empty(), write.block_bytes.is_some())
         };
-        assert_eq!(plan(0, 0), (false, false));
-        assert_eq!(plan(20_000, BUSY_MS), (false, false));
-        assert_eq!(plan(40_000, BUSY_MS + 1), (true, true));
+        assert_eq!(plan(1_000, 0), (false, false));
+        assert_eq!(plan(21_000, BUSY_MS), (false, false));
+        assert_eq!(plan(41_000, BUSY_MS + 1), (true, true));
+    }
+
+    /// Returns the size of the zeros that each of these writes adds.
+    fn list_zeros(sizes: &[u64]) -> Vec<u64> {
+        let mut spec = make_spec(lead());
+        spec.limits.preallocate_bytes = 16 << 20;
+        let mut space = Space::new(&spec.segment);
+        let mut at = spec.segment.size;
+        let plan = |&size: &u64| {
+            let write = space.plan(0, at, vec![vec![1; size as usize].into()], &spec.limits, 0);
+            at += size;
+            write.padding.end - at
+        };
+        sizes.iter().map(plan).collect()
+    }
+
+    #[test]
+    fn a_short_write_between_long_ones_gets_no_zeros() {
+        assert_eq!(list_zeros(&[200_000, 80_000].repeat(10)), [0; 20]);
+    }
+
+    #[test]
+    fn the_zeros_grow_while_the_writes_stay_short() {
+        let mut zeros = list_zeros(&[20_000; 100]);
+        zeros.retain(|&size| size > 0);
+        assert_eq!(zeros, [1, 3, 7, 15, 31, 32, 32].map(|it| it * 20_000));
     }
 }
