@@ -14,8 +14,9 @@ T = TypeVar("T")
 OVERDUE_S = 5.0
 """When newcomers wait longer than this, the newest goes first. The client of the oldest might give
 up before its login is complete, and so would every later one in its turn."""
-STALLED_S = 2.0
-"""A client that has let the broker wait for this time gives way when its port is full."""
+STALLED_S = 5.0
+"""A client that has let the broker wait for this time gives way when its port is full. With less
+time, the clients of an overloaded machine would displace each other in turn."""
 _MODEST_PARTS = 32
 _RESERVE_PARTS = 4
 
