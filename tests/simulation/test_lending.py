@@ -14,7 +14,7 @@ from quorate_testkit.broker.simulation.lending import LendingProcess
 
 PINNED = {
     lending_mutations.leader_lends_before_its_own_term_is_committed: (1,),
-    lending_mutations.no_recall_before_a_vote: (79,),
+    lending_mutations.no_recall_before_a_vote: (405,),
     lending_mutations.no_recall_before_a_campaign: (0, 2),
     lending_mutations.no_recall_before_a_new_term: (5,),
     lending_mutations.no_recall_before_a_truncation: (5, 24),
