@@ -5,6 +5,9 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate_broker.core.partition.replica import Replica
+from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_testkit.broker.simulation.batch import Outcome, attempt, run_twice
 from quorate_testkit.broker.simulation.layers import LOST_FILES
 from quorate_testkit.broker.simulation.lost_files import harms, mutations
@@ -61,6 +64,15 @@ def test_some_seeds_keep_the_laws_and_replay_exactly() -> None:
 @pytest.mark.timeout(1_800)
 def test_many_seeds_keep_the_laws() -> None:
     LOST_FILES.check(range(200))
+
+
+@pytest.mark.parametrize("owner", [Replica, ReplicaManager, TransactionCoordinators])
+def test_the_simulator_calls_the_invariants(owner: type, monkeypatch: pytest.MonkeyPatch) -> None:
+    def violate(*_: object) -> None:
+        raise AssertionError(f"an invariant of {owner.__name__}")
+
+    monkeypatch.setattr(owner, "invariants", violate)
+    assert f"an invariant of {owner.__name__}" in run(0, LOST_DIRECTORY).error
 
 
 @pytest.mark.parametrize("is_native", [False, True], ids=["python", "native"])

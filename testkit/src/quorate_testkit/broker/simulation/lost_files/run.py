@@ -7,7 +7,8 @@ has everything is away. Each seed arranges most of this:
     restart -> the first one returns -> writes -> all return -> a disk of another broker is replaced
 
 - K1: every acknowledged record stays readable, and no offset is acknowledged twice. Only if the
-  victim is killed before it can notice the harm, records may end in retired/, with a finding.
+  victim is killed before it can notice the harm, records may end in retired/, where a finding
+  and `quorate retired read` lead to them.
 - K2: a broker whose directory is gone or is another one stops, and creates no directory.
 - K3: the cluster becomes healthy, with a new disk for the victim if it needs one. A healthy cluster
   has no unreadable segment after its scrubbing, and survives the loss of any other disk.
@@ -22,6 +23,7 @@ import asyncio
 import contextlib
 import dataclasses
 import itertools
+import json
 import random
 from dataclasses import dataclass
 
@@ -32,6 +34,7 @@ from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.fakes.simdisk import DEFAULT_CAPACITY
 from quorate_testkit.broker.harnesses.two_clusters import WITHOUT_FAULTS, World
+from quorate_testkit.broker.harnesses.virtual_terminal import quorate
 from quorate_testkit.broker.simulation.administration.site import Premises, Server
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.laws import auditor
@@ -341,14 +344,16 @@ class LostFilesSimulation:
             return
         must(self._is_unnoticed, f"K1: {len(lost)} acknowledged records are lost")
         self._world.seen["records kept in retired/"] += 1
-        disks = [server.disk for server in self._site.machines]
-        kept = b"".join(
-            disk.content(path)
-            for disk in disks
-            for path in disk.list_paths(f"{ROOT}/retired")
-            if path.endswith(".log")
-        )
+        kept = await self._read_retired()
         must(all(value in kept for value in lost), "K1: lost records are on no disk")
         kinds = {finding.kind for finding in self._list_findings()}
         must(bool(kinds & KEEPING), "K1: no finding leads to the lost records")
         self._acked = {place: value for place, value in self._acked.items() if value not in lost}
+
+    async def _read_retired(self) -> set[bytes]:
+        """Returns the values that an administrator gets without a look into the volumes."""
+        values = set[bytes]()
+        for item in (await quorate(self._site, "retired", "list", "-o", "json")).json:
+            printed = await quorate(self._site, "retired", "read", item["node_id"], item["name"])
+            values.update(json.loads(line)["value"].encode() for line in printed.out.splitlines())
+        return values
