@@ -7,6 +7,9 @@ import contextlib
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
+from types import FrameType
+
+from quorate_broker.shared import data_classes
 
 
 def count_calls(work: Callable[[], object]) -> int:
@@ -24,9 +27,16 @@ def calls_by_pass() -> contextlib.AbstractContextManager[Counter[float]]:
 @contextlib.contextmanager
 def _counting(key: Callable[[], float]) -> Iterator[Counter[float]]:
     calls: Counter[float] = Counter()
+    compiling: FrameType | None = None
 
-    def count(frame: object, event: str, argument: object) -> None:
-        if event.endswith("call"):
+    def count(frame: FrameType, event: str, argument: object) -> None:
+        nonlocal compiling
+        if compiling is not None:
+            if frame is compiling and event == "return":
+                compiling = None
+        elif event == "call" and _completes_a_dataclass(frame):
+            compiling = frame
+        elif event.endswith("call"):
             calls[key()] += 1
 
     before = sys.getprofile()
@@ -35,3 +45,8 @@ def _counting(key: Callable[[], float]) -> Iterator[Counter[float]]:
         yield calls
     finally:
         sys.setprofile(before)
+
+
+def _completes_a_dataclass(frame: FrameType) -> bool:
+    """That work happens once in a process, so its calls would depend on the order of the tests."""
+    return frame.f_code.co_name == "__get__" and frame.f_globals is vars(data_classes)
