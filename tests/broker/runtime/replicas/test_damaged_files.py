@@ -6,7 +6,7 @@ import pytest
 
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import read_whole
-from quorate_broker.core.metadata import commands
+from quorate_broker.core.metadata import commands, producer_ids
 from quorate_broker.core.metadata.conditions import Trouble
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
 from quorate_testkit.broker.fakes.virtual_time import advance
@@ -312,6 +312,33 @@ def test_a_single_broker_recovers_from_any_damaged_file_of_its_metadata(
     run(1, test, *[SNAPSHOTS] * has_snapshot)
 
 
+def test_a_single_broker_may_be_killed_at_any_step_of_restoring_its_metadata():
+    async def test(site):
+        await fill(site, 1)
+        await advance(2)
+        await site.halt()
+        disk = site.disks[1]
+        garble(disk, find_metadata_file(disk, ".log"))
+        killed = []
+
+        def copy_disk(operation, path):
+            if operation == "rename" and ("metadata" in path or METADATA_GROUP in path):
+                killed.append(disk.snapshot())
+
+        disk.fault = copy_disk
+        site.launch(1)
+        await advance(5)
+        disk.fault = None
+        assert len(killed) >= 5
+        for copy in killed:
+            await site.halt()
+            site.disks[1] = copy
+            site.launch(1)
+            await recover_metadata(site)
+
+    run(1, test)
+
+
 def test_a_running_single_broker_restores_the_metadata_from_its_memory():
     async def test(site):
         await fill(site, 1)
@@ -367,6 +394,44 @@ def test_a_topic_that_is_newer_than_the_spare_metadata_keeps_its_records(is_log_
         assert all(value in content for value in VALUES)
 
     run(1, test)
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_recovery_does_not_give_out_the_producer_ids_of_lost_metadata_again(count):
+    """A partition would acknowledge the new producer's first batches as duplicates."""
+
+    async def allocate(site):
+        run_command = site.broker().context.controller
+        return [(await run_command(commands.AllocateProducerIds())).first for _ in range(10)]
+
+    async def lose_blocks(site):
+        await advance(2)
+        if count == 1:
+            old = site.disks[1].content("/data/raft/metadata")
+            lost = await allocate(site)
+            await site.halt()
+            replace_file(site.disks[1], "/data/raft", "metadata", old)
+            site.disks[1].unlink(find_metadata_file(site.disks[1], ".log"))
+        else:
+            await site.halt(1)
+            await advance(5)
+            lost = await allocate(site)
+            await site.halt()
+            site.wipe(2, 3)
+        site.launch(*site.disks)
+        await advance(5)
+        await site.recover()
+        await site.start()
+        return lost
+
+    async def test(site):
+        await fill(site, 1)
+        given = [*await lose_blocks(site), *await lose_blocks(site), *await allocate(site)]
+        assert given == sorted(set(given))
+        await site.restart(*site.settings)
+        assert 0 < (await allocate(site))[0] - given[-1] < producer_ids.RECOVERY_GAP
+
+    run(count, test)
 
 
 def test_a_cluster_of_several_brokers_keeps_no_spare_metadata():

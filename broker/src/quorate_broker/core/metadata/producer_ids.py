@@ -18,6 +18,8 @@ SPREAD = 1 << 52
 RESTORE_SPREAD = 1 << 44
 RECENT = 1 << 32
 """The metadata does not store a cluster's first id, so this many recent ids count as its own."""
+RECOVERY_GAP = 100_000_000
+"""More ids than the records that a recovery loses can have allocated, and far below `RECENT`."""
 WAY_BACK_IDS = range(0x5157 << 48, 0x5158 << 48)
 """No cluster allocates these ids, so they identify the batches that were written back to Kafka."""
 
@@ -43,6 +45,13 @@ def next_block(image: Image) -> int:
     if image.next_producer_id >= lowest(image):
         return image.next_producer_id
     return FIRST_DISTANT + _hash(image.cluster_id) % SPREAD
+
+
+def after_recovery(next_id: int, era: int) -> int:
+    """Skip the ids of lost records. A partition that knows one of them would acknowledge a new
+    producer's batches as duplicates, and drop them. The gap grows with the era, because a further
+    recovery can lose the block after the gap."""
+    return next_id + era * RECOVERY_GAP
 
 
 def after_restore(next_id: int, cluster_id: str) -> int:

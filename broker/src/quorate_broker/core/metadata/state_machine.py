@@ -34,6 +34,7 @@ from quorate_broker.core.metadata.topics.topics import (
 )
 from quorate_broker.core.metadata.topics.topics import Decision, Topics, always_up
 from quorate_broker.core.metadata.topics.topics import Defaults as Defaults
+from quorate_broker.core.raft.quorum_recovery import era_of
 from quorate_broker.core.raft.state_machine import Outcome
 from quorate_broker.core.wire import batch
 from quorate_broker.shared import pacing
@@ -73,7 +74,8 @@ class ClusterStateMachine:
     """Handles metadata commands. Implements `raft.state_machine.StateMachine`.
 
     `new_topic_id` generates topic ids, and is the only source of randomness. `is_up` returns
-    whether a broker is up. New replicas are placed on brokers that are up, if possible.
+    whether a broker is up. New replicas are placed on brokers that are up, if possible. `term` is
+    the Raft term of the leader that runs this machine.
     """
 
     def __init__(
@@ -82,8 +84,12 @@ class ClusterStateMachine:
         new_topic_id: Callable[[], uuid.UUID],
         is_up: Callable[[int], bool] = always_up,
         knows: int = records.FEATURE_LEVEL,
+        term: int = 0,
     ) -> None:
         self.image = Image(knows)
+        self._era = era_of(term)
+        self._allocation_era = 0
+        """The era of the last block of producer ids. A snapshot omits it, which costs a gap."""
         self._topics = Topics(self.image, topic_defaults, new_topic_id, is_up)
 
     def configure(self, topic_defaults: Defaults) -> None:
@@ -94,7 +100,10 @@ class ClusterStateMachine:
         return self._topics.default_replication_factor()
 
     def replay(self, header: batch.BatchHeader, record: batch.Record, offset: int) -> None:
+        next_id = self.image.next_producer_id
         self.image.replay(header, record, offset)
+        if self.image.next_producer_id != next_id:
+            self._allocation_era = era_of(header.leader_epoch)
 
     def ended(self, producer_id: int, committed: bool) -> None:
         self.image.ended(producer_id, committed)
@@ -255,6 +264,9 @@ class ClusterStateMachine:
 
     def _allocate(self) -> Decision:
         first = producer_ids.next_block(self.image)
+        if self._allocation_era < self._era:
+            first = producer_ids.after_recovery(first, self._era)
+            self._allocation_era = self._era
         record = records.ProducerIdsAllocated(first + PRODUCER_ID_BLOCK)
         return [record], commands.ProducerIds(first, PRODUCER_ID_BLOCK)
 

@@ -115,7 +115,11 @@ class Controller:
         self._host = Host(
             partition,
             lambda: ClusterStateMachine(
-                defaults(dynamic_config.current), lambda: new_uuid(source), takes_topics, self.knows
+                defaults(dynamic_config.current),
+                lambda: new_uuid(source),
+                takes_topics,
+                self.knows,
+                partition.state.term,
             ),
             ErrorCode.NOT_CONTROLLER,
             clock,
