@@ -1,5 +1,6 @@
 """`quorate retired` leads to the records that a broker has set aside, and deletes on request."""
 
+import errno
 import functools
 import json
 
@@ -120,6 +121,44 @@ async def test_an_item_is_deleted_only_as_the_administrator_has_seen_it(site):
     assert (await quorate(site, "retired", "delete", 2, "--yes")).code == 0
     assert await holds(lambda: not list_names(site), 3)
     assert (await site.request("DELETE", path)).is_success
+
+
+@on_site(3)
+async def test_an_item_is_found_by_its_path_and_among_foreign_or_unreadable_files(site):
+    name = (await set_aside(site, 1, 2, 3))["name"]
+    disk = site.servers[2].disk
+    for foreign in "groups", "caf\udce9":
+        replace_file(disk, RETIRED, foreign, b"from another program")
+    for folder in "lost+found", "discarded.1":
+        disk.mkdirs(f"{RETIRED}/{folder}")
+    denied = ("listdir", f"{RETIRED}/lost+found"), ("listdir", f"{RETIRED}/discarded.1")
+    disk.fault = lambda *call: errno.EACCES if call in denied else None
+    items = (await quorate(site, "retired", "list", "-o", "json")).json
+    assert [item["name"] for item in items if item["refusal"]] == ["lost+found"]
+    assert await read(site, 2, f"{RETIRED}/{name}", "--from", 2**40) == {}
+    names = f"{RETIRED}/{name}/", "groups", "caf\\xe9"
+    result = await quorate(site, "retired", "delete", 2, *names, "--yes")
+    assert f"{name} may have records that the cluster lacks" in result.err
+    assert await holds(lambda: list_names(site) == ("discarded.1", "lost+found"), 40)
+
+
+@on_site(1)
+async def test_a_topic_that_the_spare_metadata_lacks_is_reported_and_not_deleted_silently(site):
+    await advance(2)
+    old = site.servers[1].disk.content("/data/raft/metadata")
+    name = (await fill(site, 1)).rpartition("/")[2] + ".unlisted.1"
+
+    def destroy(disk):
+        replace_file(disk, "/data/raft", "metadata", old)
+        disk.lose(f"/data/groups/{METADATA_GROUP}/{0:020}.log")
+
+    await restart(site, 1, destroy)
+    assert (await quorate(site, "recover", "--yes")).code == 0
+    await advance(5)
+    assert name in (await quorate(site, "explain", "cluster")).out
+    assert await read(site, 1, name) == dict(enumerate(VALUES))
+    result = await quorate(site, "retired", "delete", 1, "--yes")
+    assert f"{name} has the last copy of records" in result.err
 
 
 @on_site(3)

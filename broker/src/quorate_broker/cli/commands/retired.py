@@ -113,11 +113,17 @@ def delete(session: Session, chosen: Namespace) -> None:
     for item in items:
         if item["refusal"]:
             raise CommandError(f"{item['name']} stays: {item['refusal']}. Nothing was changed.")
-    question = "Delete these files permanently? They may have records that the cluster lacks."
-    output.confirm(chosen, question, output.table(_to_rows(items)))
+    output.note(*map(_describe_loss, items))
+    output.confirm(chosen, "Delete these files permanently?", output.table(_to_rows(items)))
     for item in items:
         session.admin.call("DELETE", f"{_path(chosen.id, item['name'])}?version={item['version']}")
     output.show(chosen, items, [f"Deleted {item['name']}." for item in items])
+
+
+def _describe_loss(item: Json) -> str:
+    if last_copies := item.get("last_copies"):
+        return f"{item['name']} has the last copy of records of {_name_some(last_copies)}."
+    return f"{item['name']} may have records that the cluster lacks."
 
 
 def _find_items(found: Json, chosen: Namespace) -> list[Json]:

@@ -63,6 +63,7 @@ class Contents:
     """The Raft groups that have an intact log."""
     outdated: tuple[tuple[str, str], ...] = ()
     diverged: tuple[Kept, ...] = ()
+    """The logs with committed records that their leader or the restored metadata lacks."""
     cuts: tuple[Kept, ...] = ()
 
 
@@ -86,7 +87,7 @@ def survey(disk: Disk, root: str) -> Contents:
         sum(map(sizes.__getitem__, logs)),
         groups,
         outdated,
-        _list_kept(disk, root, DIVERGED),
+        _list_kept(disk, root, DIVERGED) + _list_kept(disk, root, UNLISTED),
         _list_kept(disk, root, CUT),
     )
 
@@ -109,10 +110,10 @@ def list_of_kind(disk: Disk, root: str, kind: str) -> list[tuple[str, str]]:
 
 
 def count_bytes(disk: Disk, path: str) -> int:
-    """Returns the size of a file or a folder. An administrator may delete files meanwhile."""
+    """Returns the size of a file or a folder, up to the first part that is gone or unreadable."""
     size = 0
-    for file in list_files(disk, path):
-        with contextlib.suppress(FileNotFoundError):
+    with contextlib.suppress(OSError):
+        for file in list_files(disk, path):
             size += disk.size_of(file)
     return size
 
@@ -146,8 +147,15 @@ def discard(disk: Disk, path: str) -> None:
 
 
 def remove_discarded(disk: Disk, root: str) -> None:
+    """An entry that cannot be deleted holds up no other. Its OSError is raised at the end."""
+    errors = []
     for name in filter(is_discarded, list_names(disk, root)):
-        _remove(disk, f"{root}/{FOLDER}/{name}")
+        try:
+            _remove(disk, f"{root}/{FOLDER}/{name}")
+        except OSError as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
 
 
 def _remove(disk: Disk, path: str) -> None:

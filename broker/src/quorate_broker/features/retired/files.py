@@ -35,15 +35,19 @@ _REASONS = {
     retired.CUT: "cut",
     retired.UNLISTED: "not_in_metadata",
 }
+LACKED_REASONS = frozenset({_REASONS[retired.DIVERGED], _REASONS[retired.UNLISTED]})
+"""An item with such a reason certainly has committed records that the cluster lacks."""
 
 
 class Item(NamedTuple):
     name: str
     path: str
+    is_live: bool = False
+    """Whether the item is `LIVE_LOGS`, and so lies outside retired/."""
 
     @property
     def reason(self) -> str:
-        if self.name == LIVE_LOGS:
+        if self.is_live:
             return "metadata_lost"
         if self.name.startswith(retired.REPLACED):
             return "replaced_disk"
@@ -58,7 +62,12 @@ class Size(NamedTuple):
 
 def list_items(disk: Disk, root: str) -> list[Item]:
     names = itertools.filterfalse(retired.is_discarded, retired.list_names(disk, root))
-    return [Item(name, f"{root}/{retired.FOLDER}/{name}") for name in names]
+    return [Item(_to_text(name), f"{root}/{retired.FOLDER}/{name}") for name in names]
+
+
+def _to_text(name: str) -> str:
+    """Another program may have left a file whose name is not UTF-8."""
+    return name.encode(errors="surrogateescape").decode(errors="backslashreplace")
 
 
 def measure(disk: Disk, item: Item) -> Size:
@@ -73,7 +82,7 @@ def measure(disk: Disk, item: Item) -> Size:
 
 def find_logs(disk: Disk, item: Item) -> dict[str, str]:
     """Returns the folder of each Raft group that the item has."""
-    if item.name == LIVE_LOGS:
+    if item.is_live:
         parent = item.path
     elif item.name.startswith(retired.REPLACED):
         parent = f"{item.path}/{LIVE_LOGS}"

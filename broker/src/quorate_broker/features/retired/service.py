@@ -62,7 +62,7 @@ class RetiredFiles:
     async def _list_items(self) -> list[Item]:
         items = await self._call(files.list_items, self._root)
         if any(condition.kind == Trouble.METADATA_LOST for condition in self._parts.conditions.own):
-            items.append(Item(files.LIVE_LOGS, f"{self._root}/{files.LIVE_LOGS}"))
+            items.insert(0, Item(files.LIVE_LOGS, f"{self._root}/{files.LIVE_LOGS}", is_live=True))
         return items
 
     async def _find(self, name: str) -> Item:
@@ -73,12 +73,21 @@ class RetiredFiles:
         raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, message)
 
     async def _describe(self, item: Item) -> shapes.RetiredItem:
-        size = await self._call(files.measure, item)
-        groups = await self._call(files.find_logs, item)
-        places = await self._name_logs(groups)
-        partitions = [f"{topic}/{index}" for topic, index in sorted(places)]
-        refusal = await self._explain_need(groups)
-        return shapes.RetiredItem(self._node_id, item.name, item.reason, *size, partitions, refusal)
+        """An item that cannot be read does not hide the others."""
+        identity = self._node_id, item.name, item.reason
+        try:
+            size = await self._call(files.measure, item)
+            groups = await self._call(files.find_logs, item)
+        except OSError as error:
+            return shapes.RetiredItem(*identity, 0, 0, "", [], f"it cannot be read: {error}")
+        named = await self._name_logs(groups)
+        partitions = [f"{topic}/{index}" for topic, index in sorted(named)]
+        refusal = await self._explain_need(item, groups)
+        last_copies = partitions
+        if item.reason not in files.LACKED_REASONS:
+            topics = self._parts.controller.image.topics
+            last_copies = [name for name in partitions if name.rpartition("/")[0] not in topics]
+        return shapes.RetiredItem(*identity, *size, partitions, refusal, last_copies)
 
     async def _name_logs(self, folders: dict[str, str]) -> dict[Place, str]:
         named = {}
@@ -90,8 +99,10 @@ class RetiredFiles:
                 named[topic, int(index)] = folder
         return named
 
-    async def _explain_need(self, groups: Iterable[str]) -> str:
-        """Returns why the logs of these groups must stay, or an empty string."""
+    async def _explain_need(self, item: Item, groups: Iterable[str]) -> str:
+        """Returns why the item with the logs of these groups must stay, or an empty string."""
+        if item.is_live:
+            return "it has the broker's own replicas"
         controller = self._parts.controller
         if not controller.caught_up or controller.leader_id == NO_LEADER:
             return "the cluster has no leader, so `quorate recover` may need it"
@@ -132,7 +143,7 @@ class RetiredFiles:
         if item is None:
             return False
         subject = f"{name} on broker {self._node_id}"
-        if refusal := await self._explain_need(await self._call(files.find_logs, item)):
+        if refusal := await self._explain_need(item, await self._call(files.find_logs, item)):
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{subject} stays: {refusal}")
 
         def is_unchanged() -> bool:

@@ -17,7 +17,8 @@ class RetiredItem(msgspec.Struct, frozen=True):
     """A folder or a file in retired/. `version` changes with its content.
 
     `partitions` names its logs as TOPIC/PARTITION, with the topic's ID if the topic is unknown.
-    `refusal` tells why it cannot be deleted now, and is otherwise empty.
+    `refusal` tells why it cannot be deleted now, and is otherwise empty. `last_copies` are the
+    partitions whose records here are known to be in no topic. The others may have such records too.
     """
 
     node_id: int
@@ -28,6 +29,7 @@ class RetiredItem(msgspec.Struct, frozen=True):
     version: str
     partitions: list[str]
     refusal: str
+    last_copies: list[str] = []
 
 
 class UnlistedBroker(msgspec.Struct, frozen=True):

@@ -54,8 +54,7 @@ class RetiredLogs:
             has_changed = has_retired.is_set()
             has_retired.clear()
             try:
-                await self._survey(has_changed)
-                await self._remove_outdated()
+                await self._manage(has_changed)
                 is_idle = not self._contents.names
             except OSError as error:
                 log.warning("The files in %s/retired cannot be managed: %s", self._root, error)
@@ -66,15 +65,19 @@ class RetiredLogs:
             self._report_kept()
             await waiting.at_most(None if is_idle else INTERVAL_S, has_retired.wait())
 
+    async def _manage(self, has_changed: bool) -> None:
+        """Deletions come last, so that a failing one does not keep the findings from changing."""
+        await self._survey(has_changed)
+        await self._remove_outdated()
+        if any(map(retired.is_discarded, self._contents.names)):
+            remove = functools.partial(retired.remove_discarded, self._disk, self._root)
+            await self._parts.disks.call(remove, WorkQueue.SLOW)
+            await self._survey(has_changed=False)
+
     async def _survey(self, has_changed: bool) -> None:
         parts = self._parts
         now_ms = self._parts.clock.monotonic_ms()
-        list_names = functools.partial(retired.list_names, self._disk, self._root)
-        names = await parts.disks.call(list_names)
-        if any(map(retired.is_discarded, names)):
-            remove = functools.partial(retired.remove_discarded, self._disk, self._root)
-            await parts.disks.call(remove, WorkQueue.SLOW)
-            names = await parts.disks.call(list_names)
+        names = await parts.disks.call(lambda: retired.list_names(self._disk, self._root))
         parts.replica_manager.has_retired_files = bool(names)
         is_due = self._is_crowded() and now_ms >= self._survey_due_ms
         if has_changed or is_due or names != self._contents.names:
