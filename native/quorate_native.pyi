@@ -422,7 +422,7 @@ class DataPath(Borrower):
         """At most `open_segments` segments of lent logs stay open between their writes."""
 
     def fileno(self) -> int:
-        """A file descriptor that is readable from new output until `take_received` is called."""
+        """A file descriptor that is readable until `take_received` has returned all new output."""
 
     def resize(self, disk_threads: int) -> None: ...
     # These five methods implement `log.append_journal.journal.JournalWriter`.

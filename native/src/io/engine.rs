@@ -279,7 +279,7 @@ impl Engine {
         Ok(Arc::clone(place.get_or_init(|| inbox)))
     }
 
-    /// Returns the frames and sockets that have arrived for Python since the last call.
+    /// Returns the frames and sockets that Python handles in this pass of its event loop.
     pub fn take_mail(&self) -> Mail {
         let mut mail = self.shared.mailbox.take();
         for link in mem::take(&mut mail.paused_links) {

@@ -37,6 +37,7 @@ pub struct Stream {
     pub tls: Option<Arc<tls::Session>>,
 }
 
+#[cfg_attr(test, derive(Default))]
 pub struct Unsent {
     /// The unsent part of TLS records that are already encrypted. It must be sent first.
     pub ciphertext: Bytes,
