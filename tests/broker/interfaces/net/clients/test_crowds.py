@@ -92,6 +92,23 @@ async def test_leaked_connections_make_room_for_a_new_one(limit: str) -> None:
             await client.close()
 
 
+async def test_a_client_that_sends_a_long_request_slowly_is_not_idle() -> None:
+    node = StubNode()
+    node.clock = clock = StubClock()
+    async with serving(node, ConnectionLimits(max_connections=1, close_grace_ms=100)) as server:
+        _, slow = await asyncio.open_connection("127.0.0.1", server.port)
+        slow.write((1 << 20).to_bytes(4) + bytes(100))
+        await until(lambda: any(each.partial_frame_bytes for each in server.memory.connections))
+        (sending,) = server.memory.connections
+        clock.now_ms += roster.IDLE_MS
+        sending.active = False
+        slow.write(bytes(100))
+        await until(lambda: sending.active)
+        assert await connect_as(server, "other") is None
+        assert not sending.is_closing
+        slow.close()
+
+
 async def connect_as(server: Server, client_id: str) -> asyncio.StreamWriter | None:
     """Returns None if the server closes the connection instead of answering."""
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)

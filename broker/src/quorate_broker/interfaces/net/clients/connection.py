@@ -86,7 +86,7 @@ class Connection(asyncio.BufferedProtocol):
         self.client_id = ""
         self._application: Application | None = None
         self.used_ms = 0
-        """When the last request started in Python."""
+        """When a request last started or ended, or a long request or response advanced."""
         self.estimated_bytes = 0
         self.is_on_trial = False
         """Whether the server is full, and decides at the first request who has to give way."""
@@ -168,7 +168,12 @@ class Connection(asyncio.BufferedProtocol):
             return
         self._received.record_written(nbytes)
         self.active = True
+        if self._received.wanted > receive_buffer.BASE_BYTES and self._session.is_open:
+            self._record_use()
         self._start_requests()
+
+    def _record_use(self) -> None:
+        self.used_ms = self._server.context.clock.monotonic_ms()
 
     def pause_writing(self) -> None:
         self._writing_paused = True
@@ -176,6 +181,7 @@ class Connection(asyncio.BufferedProtocol):
     def resume_writing(self) -> None:
         self._writing_paused = False
         self.active = True
+        self._record_use()
         self._flush()
         self._count_unsent()
         self._start_requests()
@@ -413,6 +419,7 @@ class Connection(asyncio.BufferedProtocol):
         if not returned.is_open:
             self._transport.abort()
             return
+        self.used_ms = self._server.context.clock.monotonic_ms() - returned.idle_ms
         self._send([returned.unsent])
         self._throttle.continue_pause(returned.throttle_ms)
         self._resume()
@@ -537,7 +544,7 @@ class Connection(asyncio.BufferedProtocol):
         )
         self._previous_api_key = header.api_key
         self._name_client(header.client_id or "")
-        self.used_ms = self._server.context.clock.monotonic_ms()
+        self._record_use()
         if self.is_on_trial and not self._server.end_trial(self):
             return
         self._timer.begin(call, header.api_key)
@@ -714,6 +721,7 @@ class Connection(asyncio.BufferedProtocol):
     def _flush_and_start(self) -> None:
         self._flushing = False
         self.active = True
+        self._record_use()
         if not self._closed:
             self._start_requests()
 

@@ -18,7 +18,7 @@ from quorate_broker.shared.families import find_family
 from quorate_broker.shared.tcp.admission import Places
 
 IDLE_MS = 6_000
-"""A connection without a request for this time is idle. Heartbeats come more often."""
+"""A connection that was not used for this time is idle. Heartbeats come more often."""
 _FAR_FEWER = 4
 _RANKING_MS = 1_000
 """Ranking visits all connections, so its result is used for this time."""
