@@ -35,8 +35,20 @@ async def prepare(*modules: str) -> None:
     """Makes later `import` statements for these modules of the broker's package fast."""
     for module in modules:
         if not is_prepared(module):
-            await call(functools.partial(importlib.import_module, f"quorate_broker.{module}"))
-            _imported.add(module)
+            async with _find_queue(asyncio.get_running_loop()):
+                await _import(module)
+
+
+@functools.lru_cache(maxsize=1)
+def _find_queue(_: asyncio.AbstractEventLoop) -> asyncio.Lock:
+    """A lock wakes one task in each pass, so the requests that have piled up do not share one."""
+    return asyncio.Lock()
+
+
+async def _import(module: str) -> None:
+    if module not in _imported:
+        await call(functools.partial(importlib.import_module, f"quorate_broker.{module}"))
+        _imported.add(module)
 
 
 async def call(load: Callable[[], T]) -> T:
