@@ -60,3 +60,35 @@ def test_the_use_follows_the_log():
     assert bench.coordinator._memory.used_bytes == EACH_BYTES + GROUP_BYTES
     bench.pass_time(2 * bench.settings.offsets_retention_ms)
     assert bench.coordinator._memory.used_bytes == 0
+
+
+def join_with(size: int, group_id: str, **more: str) -> commands.JoinGroup:
+    protocols = (commands.Protocol("range", bytes(size)),)
+    return join(group_id=group_id, protocols=protocols, needs_member_id=False, **more)
+
+
+def test_long_subscriptions_keep_out_only_their_own_family_until_they_leave():
+    bench = Bench()
+    bench.coordinator._memory.subscription_limit_bytes = 10_000
+    first = bench.call(join_with(6_000, "streams-1")).member_id
+    bench.call(join_with(6_000, "streams-2"))
+    for group_id in ("streams-1", "streams-3"):
+        assert bench.refusal(join_with(6_000, group_id)) == REFUSED
+    assert bench.refusal(join_with(7_000, "streams-1", member_id=first)) == REFUSED
+    assert bench.call(join_with(5_000, "streams-1", member_id=first)).code == ErrorCode.NONE
+    assert bench.call(join_with(100, "billing")).code == ErrorCode.NONE
+    bench.pass_time(bench.settings.max_session_timeout_ms)
+    assert bench.coordinator._account.subscription_bytes == 0
+    assert bench.call(join_with(6_000, "streams-3")).code == ErrorCode.NONE
+
+
+def test_abandoned_offsets_keep_no_member_out_of_an_existing_group():
+    bench = fill_memory(40)
+    assert bench.call(join_with(10, "console-consumer-0")).code == ErrorCode.NONE
+
+
+def test_a_new_coordinator_counts_the_stored_subscriptions():
+    bench = Bench()
+    bench.stable()
+    bench.fail_over()
+    assert bench.coordinator._account.subscription_bytes > 0

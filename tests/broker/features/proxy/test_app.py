@@ -311,11 +311,14 @@ def test_a_body_that_stalls_is_408(monkeypatch: pytest.MonkeyPatch) -> None:
     assert (answer.status_code, answer.json()["error_code"]) == (408, 408)
 
 
+@pytest.mark.parametrize(("least_bytes", "memory_bytes"), [(75_000, 1 << 30), (1 << 30, 75_000)])
 def test_bodies_beyond_the_budget_are_503_and_the_budget_comes_back(
-    monkeypatch: pytest.MonkeyPatch,
+    monkeypatch: pytest.MonkeyPatch, least_bytes: int, memory_bytes: int
 ) -> None:
     """Nine large requests stall half-way; the budget is for seven, and one may exceed it."""
-    monkeypatch.setattr(handlers, "MIN_BUDGET_BYTES", 75_000)
+    monkeypatch.setattr(handlers, "MIN_BUDGET_BYTES", least_bytes)
+    proxy = app.build(FakePort(), max_body_bytes=10_000)
+    proxy.state.request_bytes = lambda: memory_bytes
     body = json.dumps({"records": [{"value": 1}]}).encode().ljust(9_900)
 
     async def scenario() -> tuple[list[httpx.Response], httpx.Response]:
@@ -329,7 +332,7 @@ def test_bodies_beyond_the_budget_are_503_and_the_budget_comes_back(
             yield body[-1:]
 
         headers = {"Content-Type": JSON}
-        client = client_of(app.build(FakePort(), max_body_bytes=10_000))
+        client = client_of(proxy)
         async with client, asyncio.TaskGroup() as group:
             asked = []
             for _ in range(9):

@@ -197,6 +197,8 @@ class Coordinator:
         result = OutcomeBuilder(now_ms, self._wall_ms())
         self.histories.start_leading(result.wall_ms, (*self.classic.stored, *self.consumer.groups))
         self.classic.start_leading(result)
+        for group_id in self.classic.groups:
+            self._count_subscriptions(group_id)
         self.consumer.start_leading(result)
         self.share.start_leading(result)
         self._move_deleted_offsets(result)
@@ -218,8 +220,8 @@ class Coordinator:
             assert not result.records, "a rejected command must not write records"
             result.answer(ticket, error.detach())
         group_id = getattr(command, "group_id", None)
-        if group_id is not None and not result.records:
-            self.classic.remove_if_unused(group_id)
+        if group_id is not None:
+            self._review_classic(result, group_id)
         return self._build(result)
 
     def expire(self, now_ms: int) -> Outcome:
@@ -242,10 +244,19 @@ class Coordinator:
                 self.share.expire(result, key)
             else:
                 self.classic.expire(result, key)
-        if not result.records:
-            for group_id in seen:
-                self.classic.remove_if_unused(group_id)
+        for group_id in seen:
+            self._review_classic(result, group_id)
         return self._build(result, earliest_ms=now_ms + 1)
+
+    def _review_classic(self, result: OutcomeBuilder, group_id: str) -> None:
+        self._count_subscriptions(group_id)
+        if not result.records:
+            self.classic.remove_if_unused(group_id)
+
+    def _count_subscriptions(self, group_id: str) -> None:
+        group = self.classic.groups.get(group_id)
+        size = 0 if group is None else group.subscription_bytes
+        self._account.record_subscriptions(group_id, size)
 
     # --- commits that the native extension writes
 
@@ -276,6 +287,10 @@ class Coordinator:
             self._memory.check_new(group_id)
             count = len(self.classic.groups) + len(self.consumer.groups) + len(self.share.groups)
             self._account.check_count(group_id, count, self.settings.max_groups)
+        if isinstance(command, commands.JoinGroup):
+            group = self.classic.groups.get(group_id)
+            if group is None or group.is_enlarged_by(command):
+                self._memory.check_subscription(group_id)
 
     def _dispatch(self, result: OutcomeBuilder, ticket: int, command: object) -> None:
         if isinstance(command, _Creating):

@@ -3,7 +3,10 @@
 A committed offset is data, so none is deleted to make room, and existing groups go on committing.
 Only *new* groups are refused. Above the limit, that affects the large families of group ids
 (`shared.families`), so an application that abandons groups stops only itself. At one and a half
-times the limit, it affects all. Next: `coordinator`.
+times the limit, it affects all.
+
+The subscriptions of classic groups can have any size. They have a limit of their own with the same
+rule, so that abandoned offsets never keep a member out. Next: `coordinator`.
 """
 
 from __future__ import annotations
@@ -30,6 +33,17 @@ class Account:
         self.used_bytes = 0
         self.by_family: Counter[int] = Counter()
         self._groups: set[tuple[type, str]] = set()
+        self.subscription_bytes = 0
+        self.subscriptions_by_family: Counter[int] = Counter()
+        self._subscriptions: dict[str, int] = {}
+
+    def record_subscriptions(self, group_id: str, size: int) -> None:
+        """Counts the current size of all subscriptions in a classic group."""
+        if change_bytes := size - self._subscriptions.pop(group_id, 0):
+            self.subscription_bytes += change_bytes
+            self.subscriptions_by_family[find_family(group_id)] += change_bytes
+        if size:
+            self._subscriptions[group_id] = size
 
     def add(self, group_id: str, change_bytes: int) -> None:
         if change_bytes:
@@ -54,6 +68,8 @@ class GroupMemory:
 
     def __init__(self, limit_bytes: int = DEFAULT_BYTES) -> None:
         self.limit_bytes = limit_bytes
+        self.subscription_limit_bytes = limit_bytes
+        """It does not shrink in a full process, where members still have to be replaced."""
         self._accounts: weakref.WeakSet[Account] = weakref.WeakSet()
         self.last_refused = ""
         """The id of the last refused group, until a new group finds room again."""
@@ -73,13 +89,32 @@ class GroupMemory:
             return
         family = find_family(group_id)
         own = sum(account.by_family[family] for account in self._accounts)
-        if own >= self.limit_bytes // _LARGE_PARTS or used >= self.limit_bytes * 3 // 2:
+        if _gives_way(own, used, self.limit_bytes):
             self.last_refused = group_id
             raise _refuse(
                 group_id,
                 f"the groups on its broker take {used >> 10} KiB of the {self.limit_bytes >> 10}"
                 f" KiB that its memory allows, and those with similar ids {own >> 10} KiB",
             )
+
+    def check_subscription(self, group_id: str) -> None:
+        """Raises KafkaError if there is no room for a further subscription in such a group."""
+        limit = self.subscription_limit_bytes
+        if (used := sum(account.subscription_bytes for account in self._accounts)) < limit:
+            return
+        family = find_family(group_id)
+        own = sum(account.subscriptions_by_family[family] for account in self._accounts)
+        if _gives_way(own, used, limit):
+            raise KafkaError(
+                ErrorCode.GROUP_MAX_SIZE_REACHED,
+                f"A member of the group {group_id!r} is refused, because the subscriptions on its"
+                f" broker take {used >> 10} KiB of {limit >> 10} KiB. Raise the memory limit.",
+            )
+
+
+def _gives_way(own_bytes: int, used_bytes: int, limit_bytes: int) -> bool:
+    """Whether a family with `own_bytes` is refused, once the limit is reached."""
+    return own_bytes >= limit_bytes // _LARGE_PARTS or used_bytes >= limit_bytes * 3 // 2
 
 
 def _refuse(group_id: str, reason: str) -> KafkaError:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 from collections.abc import Callable, Sequence
 
 from starlette.applications import Starlette
@@ -48,7 +49,8 @@ def build(
     client_of: ClientOf = lambda scope: UNKNOWN,
 ) -> Starlette:
     """Build the app for `web.serve`. Call `app.state.limit` to change the maximum body size.
-    A node replaces `app.state.refusals` and `app.state.settings` before the first request."""
+    A node replaces `app.state.refusals` and `app.state.settings` before the first request. A
+    broker also replaces `app.state.request_bytes`, the most memory for produce requests."""
     handlers = _Handlers(port, authorizer, client_of)
     writes = ProduceRoutes(handlers.port_of, authorizer, client_of, max_body_bytes)
     app = paths.build(
@@ -64,6 +66,7 @@ def build(
     app.state.limit = writes.limit
     app.state.refusals = Refusals(SystemClock())
     app.state.settings = config.Settings
+    app.state.request_bytes = lambda: sys.maxsize
     return app
 
 

@@ -49,6 +49,7 @@ class BrokerProxy:
         )
         app.state.refusals = refusals
         app.state.settings = lambda: parts.settings
+        app.state.request_bytes = lambda: parts.memory.proxy_request_bytes(parts.settings)
         app.state.registry = registry
         self.reading = Loader(self._load_backend, ports.tasks)
         self.reading.add_to(app, lambda: parts.settings)

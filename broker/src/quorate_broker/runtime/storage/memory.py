@@ -73,6 +73,12 @@ class MemoryBudget:
         usual = response_memory.DEFAULT_BYTES
         return self._leave(usual, _TRAFFIC_DIVISOR, _MIN_TRAFFIC_BYTES, other_bytes)
 
+    def proxy_request_bytes(self, settings: Settings) -> int:
+        """The produce requests of the HTTP Proxy, whose records are copied once more than it
+        counts. A `proxy.request.max.bytes` that was raised applies as it is."""
+        is_raised = settings.proxy_request_max_bytes > _DEFAULTS.proxy_request_max_bytes
+        return sys.maxsize if is_raised else self.request_bytes() // 2
+
     def native_buffer_bytes(self, threads: int, other_bytes: int = 0) -> int:
         """One kind of buffer in one thread of the native extension."""
         return self._leave(_NATIVE_BYTES, _CACHE_DIVISOR * threads, _MIN_CACHE_BYTES, other_bytes)

@@ -63,6 +63,10 @@ class Member:
         return {protocol.name for protocol in self.protocols}
 
 
+def _count_bytes(protocols: Iterable[Protocol]) -> int:
+    return sum(len(protocol.name) + len(protocol.metadata) for protocol in protocols)
+
+
 class Group:
     """The members of one group, and the state of its rebalance."""
 
@@ -82,6 +86,7 @@ class Group:
         "remaining_delay_ms",
         "state",
         "static",
+        "subscription_bytes",
         "unsynced",
     )
 
@@ -95,6 +100,8 @@ class Group:
         self.protocol: str | None = None
         self.leader: str | None = None
         self.members: dict[str, Member] = {}
+        self.subscription_bytes = 0
+        """The size of all members' protocols, with their metadata."""
         self.static: dict[str, str] = {}
         """Instance id -> member id."""
         self.pending: set[str] = set()
@@ -190,6 +197,7 @@ class Group:
         assert member.join_ticket is None, "the member still has an unanswered JoinGroup request"
         assert member.sync_ticket is None, "the member still has an unanswered SyncGroup request"
         del self.members[member.member_id]
+        self.subscription_bytes -= _count_bytes(member.protocols)
         self._support.subtract(member.names)
         self.joining.discard(member.member_id)
         self.unsynced.discard(member.member_id)
@@ -214,10 +222,16 @@ class Group:
     def update(self, member: Member, command: JoinGroup) -> None:
         """Update protocols and timeouts of a member that joins again."""
         self._support.subtract(member.names)
+        self.subscription_bytes += _count_bytes(command.protocols) - _count_bytes(member.protocols)
         member.protocols = command.protocols
         self._support.update(member.names)
         member.session_timeout_ms = command.session_timeout_ms
         member.rebalance_timeout_ms = command.rebalance_timeout_ms
+
+    def is_enlarged_by(self, command: JoinGroup) -> bool:
+        """Whether the request adds a member, or makes the subscription of one longer."""
+        member = self.members.get(self.static.get(command.instance_id or "", command.member_id))
+        return member is None or _count_bytes(command.protocols) > _count_bytes(member.protocols)
 
     def find(self, member_id: str, instance_id: str | None) -> Member:
         """Returns the member. Raises KafkaError UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID if another
@@ -252,6 +266,7 @@ class Group:
 
     def _insert(self, member: Member) -> None:
         self.members[member.member_id] = member
+        self.subscription_bytes += _count_bytes(member.protocols)
         self._support.update(member.names)
         if member.instance_id is not None:
             self.static[member.instance_id] = member.member_id

@@ -91,7 +91,7 @@ class Handlers:
                 copied = cloud_events.with_utf8_values(asked.headers)
                 asked = dataclasses.replace(asked, headers=copied)
             parse = formats.with_options(formats.choose(request.headers, asked), asked)
-            with _errors_for_senders(), self._share() as reserve:
+            with _errors_for_senders(), self._share(request) as reserve:
                 if not formats.is_v2(request.headers, asked):
                     return await self._deliver(request, asked, parse, reserve)
                 placed = await self._produce(request, parse, reserve)
@@ -176,7 +176,7 @@ class Handlers:
         # Clients of Confluent's and Redpanda's proxies expect 200 after a partial failure.
         is_strict = partition is not None or payload.bare_media_type(content_type) != form
         errors = _errors_for_senders() if is_strict else contextlib.nullcontext()
-        with errors, self._share() as reserve:
+        with errors, self._share(request) as reserve:
             placed = await self._produce(request, parse, reserve, conversion)
             offsets = bytearray()
             async for piece in pacing.paced(v2_format.encode_offsets(placed)):
@@ -185,8 +185,9 @@ class Handlers:
         ids = conversion.schema_ids if conversion else {}
         return _respond({"offsets": msgspec.Raw(offsets), **ids}, media_type, judge(placed))
 
-    def _share(self) -> contextlib.AbstractContextManager[Reserve]:
-        return self._budget.share(max(MIN_BUDGET_BYTES, BUDGET_FACTOR * self.max_body_bytes()))
+    def _share(self, request: Request) -> contextlib.AbstractContextManager[Reserve]:
+        wanted_bytes = max(MIN_BUDGET_BYTES, BUDGET_FACTOR * self.max_body_bytes())
+        return self._budget.share(min(wanted_bytes, request.app.state.request_bytes()))
 
     async def _produce(
         self,
