@@ -106,6 +106,13 @@ class RequestTimer:
             try:
                 yield waits_for
             except BaseException as error:  # noqa: BLE001 - raised where the coroutine waits
-                step = functools.partial(coroutine.throw, error)
+                del waits_for  # the failed future also keeps the error
+                step = functools.partial(_throw_once, coroutine, [error])
             else:
                 step = functools.partial(coroutine.send, None)
+
+
+def _throw_once(coroutine: Coroutine[Any, Any, Any], errors: list[BaseException]) -> Any:
+    """Empties the list. The error's traceback refers to the variables of the callers, so one that
+    kept the error would form a cycle with the whole request."""
+    return coroutine.throw(errors.pop())
