@@ -134,3 +134,14 @@ def test_connections_have_a_share_unless_their_number_was_set():
     small = MemoryBudget(256 * MIB)
     assert small.connection_bytes(Settings()) == 60 * MIB
     assert small.connection_bytes(dataclasses.replace(Settings(), max_connections=9)) > 256 * MIB
+
+
+def test_members_are_a_kind_of_their_own_and_are_reported_with_an_example():
+    broker = Broker(256)
+    account = broker.uses.groups.open_account()
+    account.record_members("share", "workers-1", 20 * MIB)
+    with pytest.raises(KafkaError):
+        broker.uses.groups.check_member("workers-2")
+    broker.look(120, memory_watch.SHORT_LOOKS)
+    (condition,) = broker.conditions.own
+    assert "members take 20 MiB. New members of groups such as 'workers-2'" in str(condition)

@@ -113,7 +113,7 @@ class NodeContext:
             groups.memory,
             ProducerMemory(parts.replica_manager, parts.memory.producers()),
             self.fetch_sessions,
-            self.transactions.count_ids,
+            self.transactions.measure_memory,
         )
         self.share_sessions = ShareSessions()
         self.share_states = ShareStates(parts, self)

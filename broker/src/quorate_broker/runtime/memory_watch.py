@@ -17,7 +17,6 @@ from typing import NamedTuple
 from quorate_broker.core.groups.group_memory import GroupMemory
 from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.core.partition.producers import PRODUCER_BYTES
-from quorate_broker.core.transactions.known_ids import ID_BYTES
 from quorate_broker.interfaces.kafka.fetch.fetch_sessions import PARTITION_BYTES, FetchSessions
 from quorate_broker.interfaces.kafka.response_memory import ResponseMemory
 from quorate_broker.interfaces.net.clients.server import ClientMemory
@@ -43,6 +42,7 @@ RESPONSES = "responses"
 REQUESTS = "requests"
 CONNECTIONS = "connections"
 GROUPS = "groups"
+MEMBERS = "members"
 PRODUCERS = "producers"
 OTHER = "other"
 _CERTAIN_PARTS = {CONNECTIONS: 2, GROUPS: 4, PRODUCERS: 4}
@@ -59,7 +59,7 @@ class Uses(NamedTuple):
     groups: GroupMemory
     producers: ProducerMemory
     sessions: FetchSessions
-    count_ids: Callable[[], int]
+    measure_transactions: Callable[[], int]
 
     def divide(self, resident_bytes: int) -> dict[str, int]:
         """Returns the resident memory by kind."""
@@ -69,9 +69,10 @@ class Uses(NamedTuple):
             REQUESTS: self.clients.requests.used,
             CONNECTIONS: self.clients.connections.used_bytes,
             GROUPS: self.groups.used_bytes,
+            MEMBERS: self.groups.member_bytes,
             PRODUCERS: self.producers.count * PRODUCER_BYTES,
             "fetch_sessions": self.sessions.partitions * PARTITION_BYTES,
-            "transactional_ids": self.count_ids() * ID_BYTES,
+            "transactional_ids": self.measure_transactions(),
         }
         return counted | {OTHER: max(0, resident_bytes - sum(counted.values()))}
 
@@ -141,6 +142,8 @@ class MemoryWatch:
             return CONNECTIONS
         if uses.producers.refusing:
             return PRODUCERS
+        if uses.groups.member_bytes >= uses.groups.member_limit_bytes:
+            return MEMBERS
         return GROUPS if uses.groups.used_bytes >= uses.groups.limit_bytes else None
 
     def _is_trim_due(self, resident: int, traffic_bytes: int, is_full: bool) -> bool:
@@ -175,6 +178,8 @@ class MemoryWatch:
         uses = self._uses
         if kind == GROUPS and uses.groups.last_refused:
             return f". New groups such as {uses.groups.last_refused[:_NAME_LENGTH]!r} are refused"
+        if kind == MEMBERS and (group_id := uses.groups.last_refused_member):
+            return f". New members of groups such as {group_id[:_NAME_LENGTH]!r} have to wait"
         if kind == PRODUCERS and uses.producers.refusing:
             return f". Partitions such as {uses.producers.refusing} refuse new producers"
         if kind == CONNECTIONS:

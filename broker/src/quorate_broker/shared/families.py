@@ -12,6 +12,8 @@ from collections import Counter
 
 _FAMILIES = 1_024
 """Families are told apart by a hash, so that random names cannot create one for each name."""
+LARGE_PARTS = 16
+"""A family is large if it takes this part of a limit."""
 _STEM = re.compile(r"\D*")
 
 
@@ -26,3 +28,12 @@ def find_oversized(uses: Counter[int], own: int) -> int | None:
     The margin keeps two families from displacing each other in turn."""
     largest = max(uses, key=uses.__getitem__, default=own)
     return largest if uses[largest] > 2 * uses[own] else None
+
+
+def gives_way(own: int, used: int, limit: int, *, has_begun: bool = False) -> bool:
+    """Whether a family with the use `own` may not grow. Large families stop at the limit, and all
+    at one and a half times the limit. Work that `has_begun` gets a quarter more, so that it can
+    finish after new work has filled the limit."""
+    if has_begun:
+        limit += limit // 4
+    return used >= limit and (own >= limit // LARGE_PARTS or used >= limit * 3 // 2)

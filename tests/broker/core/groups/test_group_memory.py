@@ -3,12 +3,15 @@
 import pytest
 
 from quorate_broker.core.groups import commands
-from quorate_broker.core.groups.group_memory import GROUP_BYTES, OFFSET_BYTES
+from quorate_broker.core.groups.consumer.commands import ConsumerHeartbeat
+from quorate_broker.core.groups.group_memory import GROUP_BYTES, OFFSET_BYTES, PARTITION_BYTES
+from quorate_broker.core.groups.share.commands import ShareHeartbeat
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-from quorate_testkit.broker.harnesses.group_bench import Bench, join
+from quorate_testkit.broker.harnesses.group_bench import Bench, join, sync
 
 EACH_BYTES = GROUP_BYTES + OFFSET_BYTES
 REFUSED = ErrorCode.GROUP_MAX_SIZE_REACHED
+WAIT = ErrorCode.COORDINATOR_NOT_AVAILABLE
 
 
 def commit(group_id: str, offset: int = 5) -> commands.OffsetCommit:
@@ -69,16 +72,16 @@ def join_with(size: int, group_id: str, **more: str) -> commands.JoinGroup:
 
 def test_long_subscriptions_keep_out_only_their_own_family_until_they_leave():
     bench = Bench()
-    bench.coordinator._memory.subscription_limit_bytes = 10_000
+    bench.coordinator._memory.member_limit_bytes = 10_000
     first = bench.call(join_with(6_000, "streams-1")).member_id
     bench.call(join_with(6_000, "streams-2"))
     for group_id in ("streams-1", "streams-3"):
-        assert bench.refusal(join_with(6_000, group_id)) == REFUSED
-    assert bench.refusal(join_with(7_000, "streams-1", member_id=first)) == REFUSED
+        assert bench.refusal(join_with(6_000, group_id)) == WAIT
+    assert bench.refusal(join_with(7_000, "streams-1", member_id=first)) == WAIT
     assert bench.call(join_with(5_000, "streams-1", member_id=first)).code == ErrorCode.NONE
     assert bench.call(join_with(100, "billing")).code == ErrorCode.NONE
     bench.pass_time(bench.settings.max_session_timeout_ms)
-    assert bench.coordinator._account.subscription_bytes == 0
+    assert bench.coordinator._account.member_bytes == 0
     assert bench.call(join_with(6_000, "streams-3")).code == ErrorCode.NONE
 
 
@@ -91,4 +94,47 @@ def test_a_new_coordinator_counts_the_stored_subscriptions():
     bench = Bench()
     bench.stable()
     bench.fail_over()
-    assert bench.coordinator._account.subscription_bytes > 0
+    assert bench.coordinator._account.member_bytes > 0
+
+
+def join_consumer(group_id: str, member_id: str, topics: frozenset[str]) -> ConsumerHeartbeat:
+    return ConsumerHeartbeat(
+        group_id, member_id, 0, rebalance_timeout_ms=1_000, topics=topics, owned=frozenset()
+    )
+
+
+def join_share(group_id: str, member_id: str, topics: frozenset[str]) -> ShareHeartbeat:
+    return ShareHeartbeat(group_id, member_id, 0, topics=topics)
+
+
+@pytest.mark.parametrize("enter", [join_consumer, join_share])
+def test_members_of_the_newer_protocols_draw_from_the_same_limit(enter):
+    bench = Bench()
+    bench.topics.create("t", 100)
+    wide = frozenset({"t"})
+    bench.call(enter("app-1", "a", wide))
+    used_bytes = bench.coordinator._account.member_bytes
+    assert used_bytes > 100 * PARTITION_BYTES
+    bench.coordinator._memory.member_limit_bytes = used_bytes
+    assert bench.refusal(enter("app-1", "b", wide)) == WAIT
+    assert bench.refusal(enter("app-1", "a", wide | {"u"})) == WAIT
+    bench.call(enter("app-1", "a", wide))
+    bench.call(enter("billing", "c", frozenset({"u"})))
+    bench.fail_over()
+    assert bench.coordinator._account.member_bytes > 0
+    bench.pass_time(bench.settings.max_session_timeout_ms)
+    assert bench.coordinator._account.member_bytes == 0
+
+
+def test_classic_assignments_count_and_have_room_after_the_members_have_filled_the_limit():
+    bench = Bench()
+    joined = [bench.call(join_with(1_000, f"app-{number}")) for number in range(2)]
+    bench.coordinator._memory.member_limit_bytes = bench.coordinator._account.member_bytes
+    first, second = (
+        sync(it.member_id, it.generation, ((it.member_id, bytes(5_000)),), group_id=f"app-{number}")
+        for number, it in enumerate(joined)
+    )
+    assert len(bench.call(first).assignment) == 5_000
+    assert bench.refusal(second) == WAIT
+    bench.pass_time(bench.settings.max_session_timeout_ms)
+    assert bench.coordinator._account.member_bytes == 0

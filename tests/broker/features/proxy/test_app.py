@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import functools
 import json
 from collections.abc import AsyncIterator, Sequence
 
@@ -353,6 +354,35 @@ def test_bodies_beyond_the_budget_are_503_and_the_budget_comes_back(
     assert statuses.count(503) == 1
     assert statuses.count(200) == 8
     assert after.status_code == 200
+
+
+async def test_a_crowd_of_large_bodies_gets_503_after_its_last_byte_and_small_ones_pass() -> None:
+    """A server that closes a connection with unread bytes resets it."""
+    proxy = app.build(FakePort(), max_body_bytes=1_000_000)
+    proxy.state.request_bytes = lambda: 256_000
+    small = json.dumps({"records": [{"value": 1}]}).encode()
+    go = asyncio.Event()
+    arrived = asyncio.Semaphore(0)
+    ended = []
+
+    async def send(size: int, is_stalling: bool) -> AsyncIterator[bytes]:
+        yield small.ljust(size)
+        if is_stalling:
+            arrived.release()
+            await go.wait()
+        yield b" "
+        ended.append(size)
+
+    async with client_of(proxy) as client, asyncio.TaskGroup() as group:
+        post = functools.partial(client.post, "/topics/logs", headers={"Content-Type": JSON})
+        for size in (256_000, 300_000):
+            group.create_task(post(content=send(size, is_stalling=True)))
+            await arrived.acquire()
+        refused = await post(content=send(200_000, is_stalling=False))
+        passed = await post(content=small)
+        go.set()
+    assert (refused.status_code, passed.status_code) == (503, 200)
+    assert ended[0] == 200_000
 
 
 class OnlyReads(AllowAll):

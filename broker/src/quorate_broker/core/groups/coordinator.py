@@ -23,6 +23,7 @@ from quorate_broker.core.groups import (
     commands,
     drill_offsets,
     history,
+    member_growth,
     migration,
     offsets,
     records,
@@ -176,8 +177,10 @@ class Coordinator:
                 self.histories.replay(record, key.group_id)
             case (ShareGroupMetadataKey() | ShareGroupMemberMetadataKey() as key, value):
                 self.share.replay(key, value, records.find_header(record, added_partitions.HEADER))
+                self._count_members(self.share, key.group_id)
             case (key, value):
                 self.consumer.replay(key, value)
+                self._count_members(self.consumer, key.group_id)
                 if isinstance(key, ConsumerGroupMetadataKey):
                     self.histories.replay(record, key.group_id)
             case None:
@@ -198,7 +201,7 @@ class Coordinator:
         self.histories.start_leading(result.wall_ms, (*self.classic.stored, *self.consumer.groups))
         self.classic.start_leading(result)
         for group_id in self.classic.groups:
-            self._count_subscriptions(group_id)
+            self._count_members(self.classic, group_id)
         self.consumer.start_leading(result)
         self.share.start_leading(result)
         self._move_deleted_offsets(result)
@@ -249,14 +252,18 @@ class Coordinator:
         return self._build(result, earliest_ms=now_ms + 1)
 
     def _review_classic(self, result: OutcomeBuilder, group_id: str) -> None:
-        self._count_subscriptions(group_id)
+        self._count_members(self.classic, group_id)
         if not result.records:
             self.classic.remove_if_unused(group_id)
 
-    def _count_subscriptions(self, group_id: str) -> None:
-        group = self.classic.groups.get(group_id)
-        size = 0 if group is None else group.subscription_bytes
-        self._account.record_subscriptions(group_id, size)
+    def _count_members(
+        self,
+        protocol: classic.ClassicGroups | consumer.ConsumerGroups | share.ShareGroups,
+        group_id: str,
+    ) -> None:
+        group = protocol.groups.get(group_id)
+        size = 0 if group is None else group.member_bytes
+        self._account.record_members(protocol.type_name, group_id, size)
 
     # --- commits that the native extension writes
 
@@ -287,14 +294,34 @@ class Coordinator:
             self._memory.check_new(group_id)
             count = len(self.classic.groups) + len(self.consumer.groups) + len(self.share.groups)
             self._account.check_count(group_id, count, self.settings.max_groups)
-        if isinstance(command, commands.JoinGroup):
-            group = self.classic.groups.get(group_id)
-            if group is None or group.is_enlarged_by(command):
-                self._memory.check_subscription(group_id)
+        if not isinstance(command, commands.OffsetCommit) and self._enlarges_members(command):
+            self._memory.check_member(group_id)
+
+    def _enlarges_members(
+        self, command: commands.JoinGroup | ConsumerHeartbeat | ShareHeartbeat
+    ) -> bool:
+        if isinstance(command, ShareHeartbeat):
+            shared = self.share.groups.get(command.group_id)
+            sender = None if shared is None else shared.members.get(command.member_id)
+            return member_growth.grows_by_heartbeat(sender, command)
+        member = member_growth.find_member(self.consumer.groups.get(command.group_id), command)
+        if isinstance(command, ConsumerHeartbeat):
+            return member_growth.grows_by_heartbeat(member, command)
+        if (group := self.classic.groups.get(command.group_id)) is not None:
+            return group.is_enlarged_by(command)
+        return member_growth.grows_by_join(member, command)
+
+    def _check_assignments(self, command: commands.SyncGroup) -> None:
+        group = self.classic.groups.get(command.group_id)
+        size = sum(len(assignment) for _, assignment in command.assignments)
+        if group is not None and size > group.assignment_bytes:
+            self._memory.check_member(command.group_id, has_begun=True)
 
     def _dispatch(self, result: OutcomeBuilder, ticket: int, command: object) -> None:
         if isinstance(command, _Creating):
             self._check_room(result, command)
+        elif isinstance(command, commands.SyncGroup):
+            self._check_assignments(command)
         match command:
             case commands.JoinGroup():
                 _check_group_id(command.group_id)

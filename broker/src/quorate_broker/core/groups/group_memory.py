@@ -5,17 +5,19 @@ Only *new* groups are refused. Above the limit, that affects the large families 
 (`shared.families`), so an application that abandons groups stops only itself. At one and a half
 times the limit, it affects all.
 
-The subscriptions of classic groups can have any size. They have a limit of their own with the same
-rule, so that abandoned offsets never keep a member out. Next: `coordinator`.
+Members, with their subscriptions and assignments, have a limit of their own with the same rule, so
+that abandoned offsets never keep a member out. A refused member retries. Next: `coordinator`.
 """
 
 from __future__ import annotations
 
 import weakref
 from collections import Counter
+from collections.abc import Collection, Iterable
 
+from quorate_broker.core.groups.commands import Protocol
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-from quorate_broker.shared.families import find_family
+from quorate_broker.shared.families import LARGE_PARTS, find_family, gives_way
 
 DEFAULT_BYTES = 1 << 30
 GROUP_BYTES = 2_000
@@ -23,7 +25,22 @@ GROUP_BYTES = 2_000
 OFFSET_BYTES = 250
 """The memory of a committed offset, without its metadata. It takes 180 bytes if other groups read
 the same partition, and 300 otherwise."""
-_LARGE_PARTS = 16
+MEMBER_BYTES = 1_000
+"""The memory of a member and its timers, without a subscription and an assignment."""
+PARTITION_BYTES = 300
+"""The memory of an assigned partition, unless the assignment is opaque as in a classic group."""
+_NAME_BYTES = 100
+"""The memory of a string in a set, without its characters."""
+
+
+def measure_topics(topics: Collection[str]) -> int:
+    """Returns the memory of the names in a subscription."""
+    return len(topics) * _NAME_BYTES + sum(map(len, topics))
+
+
+def measure_protocols(protocols: Iterable[Protocol]) -> int:
+    """Returns the memory of a subscription in the classic protocol."""
+    return sum(len(protocol.name) + len(protocol.metadata) for protocol in protocols)
 
 
 class Account:
@@ -33,17 +50,17 @@ class Account:
         self.used_bytes = 0
         self.by_family: Counter[int] = Counter()
         self._groups: set[tuple[type, str]] = set()
-        self.subscription_bytes = 0
-        self.subscriptions_by_family: Counter[int] = Counter()
-        self._subscriptions: dict[str, int] = {}
+        self.member_bytes = 0
+        self.members_by_family: Counter[int] = Counter()
+        self._members: dict[tuple[str, str], int] = {}
 
-    def record_subscriptions(self, group_id: str, size: int) -> None:
-        """Counts the current size of all subscriptions in a classic group."""
-        if change_bytes := size - self._subscriptions.pop(group_id, 0):
-            self.subscription_bytes += change_bytes
-            self.subscriptions_by_family[find_family(group_id)] += change_bytes
+    def record_members(self, type_name: str, group_id: str, size: int) -> None:
+        """Counts the current size of all members of a group."""
+        if change_bytes := size - self._members.pop((type_name, group_id), 0):
+            self.member_bytes += change_bytes
+            self.members_by_family[find_family(group_id)] += change_bytes
         if size:
-            self._subscriptions[group_id] = size
+            self._members[type_name, group_id] = size
 
     def add(self, group_id: str, change_bytes: int) -> None:
         if change_bytes:
@@ -58,7 +75,7 @@ class Account:
 
     def check_count(self, group_id: str, count: int, most: int) -> None:
         """Raises KafkaError, unless the last tenth of a coordinator's places is for such an id."""
-        is_large = self.by_family[find_family(group_id)] > self.used_bytes // _LARGE_PARTS
+        is_large = self.by_family[find_family(group_id)] > self.used_bytes // LARGE_PARTS
         if is_large and count >= most - most // 10:
             raise _refuse(group_id, f"its coordinator has {count} groups, many with similar ids")
 
@@ -68,15 +85,21 @@ class GroupMemory:
 
     def __init__(self, limit_bytes: int = DEFAULT_BYTES) -> None:
         self.limit_bytes = limit_bytes
-        self.subscription_limit_bytes = limit_bytes
+        self.member_limit_bytes = limit_bytes
         """It does not shrink in a full process, where members still have to be replaced."""
         self._accounts: weakref.WeakSet[Account] = weakref.WeakSet()
         self.last_refused = ""
         """The id of the last refused group, until a new group finds room again."""
+        self.last_refused_member = ""
+        """The id of the last group in which a member was refused."""
 
     @property
     def used_bytes(self) -> int:
         return sum(account.used_bytes for account in self._accounts)
+
+    @property
+    def member_bytes(self) -> int:
+        return sum(account.member_bytes for account in self._accounts)
 
     def open_account(self) -> Account:
         self._accounts.add(account := Account())
@@ -89,7 +112,7 @@ class GroupMemory:
             return
         family = find_family(group_id)
         own = sum(account.by_family[family] for account in self._accounts)
-        if _gives_way(own, used, self.limit_bytes):
+        if gives_way(own, used, self.limit_bytes):
             self.last_refused = group_id
             raise _refuse(
                 group_id,
@@ -97,24 +120,20 @@ class GroupMemory:
                 f" KiB that its memory allows, and those with similar ids {own >> 10} KiB",
             )
 
-    def check_subscription(self, group_id: str) -> None:
-        """Raises KafkaError if there is no room for a further subscription in such a group."""
-        limit = self.subscription_limit_bytes
-        if (used := sum(account.subscription_bytes for account in self._accounts)) < limit:
+    def check_member(self, group_id: str, *, has_begun: bool = False) -> None:
+        """Raises a retriable KafkaError if the members of such a group may not grow."""
+        limit = self.member_limit_bytes
+        if (used := self.member_bytes) < limit:
             return
         family = find_family(group_id)
-        own = sum(account.subscriptions_by_family[family] for account in self._accounts)
-        if _gives_way(own, used, limit):
+        own = sum(account.members_by_family[family] for account in self._accounts)
+        if gives_way(own, used, limit, has_begun=has_begun):
+            self.last_refused_member = group_id
             raise KafkaError(
-                ErrorCode.GROUP_MAX_SIZE_REACHED,
-                f"A member of the group {group_id!r} is refused, because the subscriptions on its"
+                ErrorCode.COORDINATOR_NOT_AVAILABLE,
+                f"A member of the group {group_id!r} has to wait, because the members on its"
                 f" broker take {used >> 10} KiB of {limit >> 10} KiB. Raise the memory limit.",
             )
-
-
-def _gives_way(own_bytes: int, used_bytes: int, limit_bytes: int) -> bool:
-    """Whether a family with `own_bytes` is refused, once the limit is reached."""
-    return own_bytes >= limit_bytes // _LARGE_PARTS or used_bytes >= limit_bytes * 3 // 2
 
 
 def _refuse(group_id: str, reason: str) -> KafkaError:

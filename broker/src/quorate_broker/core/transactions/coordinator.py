@@ -27,9 +27,10 @@ from quorate_broker.core.raft.state_machine import Outcome
 from quorate_broker.core.transactions import commands, debts, records, rules
 from quorate_broker.core.transactions.known_ids import KnownIds
 from quorate_broker.core.transactions.states import ENDING, IDLE_STATES, State
-from quorate_broker.core.transactions.transaction import Transaction
+from quorate_broker.core.transactions.transaction import Partition, Transaction
 from quorate_broker.core.transactions.transaction_settings import TransactionSettings
 from quorate_broker.core.wire import batch
+from quorate_broker.shared import families
 from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -78,7 +79,6 @@ class Coordinator:
         self._is_shared_id = is_shared_id
         self._topics = topics
         self._recovered_term = recovered_term
-        self._settings = settings
         self._new_producer_id = new_producer_id
         self._wall_ms = wall_ms
         self._expiry_ms = expiry_ms
@@ -86,6 +86,7 @@ class Coordinator:
         self._count_timeout = count_timeout
         self._report_eviction = report_eviction
         self._transactions = KnownIds()
+        self.configure(settings)
         self._open: dict[str, int] = {}
         """The wall-clock start times of open transactions, oldest first."""
         self._deadlines: dict[str, int] = {}
@@ -105,6 +106,7 @@ class Coordinator:
     def configure(self, settings: TransactionSettings) -> None:
         """Applies new settings. Open transactions keep their deadlines."""
         self._settings = settings
+        self._transactions.max_usual_bytes = settings.max_open_bytes // 2
 
     @property
     def open_transactions(self) -> Mapping[str, int]:
@@ -114,8 +116,9 @@ class Coordinator:
         """
         return self._open
 
-    def count_ids(self) -> int:
-        return len(self._transactions)
+    @property
+    def used_bytes(self) -> int:
+        return self._transactions.used_bytes
 
     def invariants(self) -> None:
         """Asserts what holds between two commands. Only open transactions are visited."""
@@ -332,6 +335,8 @@ class Coordinator:
                 f"more than {self._settings.max_partitions} partitions in one transaction",
             )
         assert known is not None, "an unknown id cannot add partitions"
+        if self._transactions.open_bytes >= self._settings.max_open_bytes:
+            self._check_room(known, added)
         if known.debts:
             debts.check_paid(known, added - known.partitions, self._topics)
         topics_version = self._topics.read_version()
@@ -342,6 +347,23 @@ class Coordinator:
         else:
             self._transactions[command.transactional_id] = now
         return now
+
+    def _check_room(self, known: Transaction, added: frozenset[Partition]) -> None:
+        """Raises a retriable KafkaError if the transaction has to wait for memory. The oldest one
+        never waits, because transactions that all wait would only end by their timeouts."""
+        name = known.transactional_id
+        has_begun = known.state is State.ONGOING
+        if has_begun and (added <= known.recorded or name == next(iter(self._open))):
+            return
+        used = self._transactions.open_bytes
+        limit = self._settings.max_open_bytes
+        own = self._transactions.open_by_family[families.find_family(name)]
+        if families.gives_way(own, used, limit, has_begun=has_begun):
+            raise KafkaError(
+                ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+                f"the open transactions of this coordinator take {used >> 10} KiB of"
+                f" {limit >> 10} KiB; end some of them, or raise the memory limit",
+            )
 
     def _end(self, result: _Result, command: commands.EndTransaction) -> object:
         known = self._transactions.get(command.transactional_id)

@@ -10,6 +10,8 @@ leaves ids behind does not displace those of a quiet one. Next: `coordinator`.
 
 from __future__ import annotations
 
+import sys
+from collections import Counter
 from collections.abc import Iterator, MutableMapping
 
 import msgspec
@@ -21,6 +23,10 @@ UNPACKED_IDS = 500
 """So many finished ids stay unpacked, because running producers use theirs again at once."""
 ID_BYTES = 200
 """The memory of a packed id with a name of 20 characters."""
+OPEN_BYTES = 1_000
+"""The further memory of an open transaction, without its partitions."""
+PARTITION_BYTES = 100
+"""The memory of a partition in a transaction, with its part of the topic's name."""
 _TIME_BYTES = 8
 
 _FIELD_TYPES = tuple(field.type for field in msgspec.structs.fields(Transaction))
@@ -37,6 +43,15 @@ class KnownIds(MutableMapping[str, Transaction]):
         self._families: dict[int, dict[str, bytes]] = {}
         """The packed ids of each family, least recently changed first."""
         self._packed_count = 0
+        self.open_bytes = 0
+        self.open_by_family: Counter[int] = Counter()
+        self._usual_bytes = 0
+        """The memory of the partitions that the finished ids expect in their next transactions."""
+        self.max_usual_bytes = sys.maxsize
+
+    @property
+    def used_bytes(self) -> int:
+        return len(self) * ID_BYTES + self.open_bytes + self._usual_bytes
 
     def __len__(self) -> int:
         return len(self._unpacked) + self._packed_count
@@ -53,19 +68,31 @@ class KnownIds(MutableMapping[str, Transaction]):
         return Transaction(transactional_id, *_decoder.decode(packed[_TIME_BYTES:]))
 
     def __setitem__(self, transactional_id: str, known: Transaction) -> None:
-        if transactional_id not in self._unpacked:
+        if (before := self._unpacked.get(transactional_id)) is None:
             self._discard_packed(transactional_id)
+        else:
+            self._count(before, -1)
         self._unpacked[transactional_id] = known
+        self._count(known, 1)
         self._finished.pop(transactional_id, None)
         if known.is_finished:
             self._finished[transactional_id] = None
-            if len(self._finished) > UNPACKED_IDS:
+            while len(self._finished) > UNPACKED_IDS or self._usual_bytes > self.max_usual_bytes:
                 self._pack(next(iter(self._finished)))
 
     def __delitem__(self, transactional_id: str) -> None:
         if not self._discard_packed(transactional_id):
-            del self._unpacked[transactional_id]
+            self._count(self._unpacked.pop(transactional_id), -1)
             self._finished.pop(transactional_id, None)
+
+    def _count(self, known: Transaction, sign: int) -> None:
+        if known.is_finished:
+            self._usual_bytes += sign * len(known.usual) * PARTITION_BYTES
+        else:
+            partitions = len(known.partitions) + len(known.usual)
+            change_bytes = sign * (OPEN_BYTES + partitions * PARTITION_BYTES)
+            self.open_bytes += change_bytes
+            self.open_by_family[find_family(known.transactional_id)] += change_bytes
 
     def list_unfinished(self) -> list[Transaction]:
         """Returns the open transactions, and those whose markers are being written or are owed."""
@@ -88,6 +115,7 @@ class KnownIds(MutableMapping[str, Transaction]):
     def _pack(self, transactional_id: str) -> None:
         """Drops the producer's usual partitions, as a failover of the coordinator does."""
         del self._finished[transactional_id]
+        self._count(self._unpacked[transactional_id], -1)
         known = msgspec.structs.replace(self._unpacked.pop(transactional_id), usual=frozenset())
         fields = msgspec.msgpack.encode(msgspec.structs.astuple(known)[1:])
         family = self._families.setdefault(find_family(transactional_id), {})

@@ -51,7 +51,7 @@ class BrokerProxy:
         app.state.settings = lambda: parts.settings
         app.state.request_bytes = lambda: parts.memory.proxy_request_bytes(parts.settings)
         app.state.registry = registry
-        self.reading = Loader(self._load_backend, ports.tasks)
+        self.reading = Loader(self._load_backend, ports.tasks, parts.memory.proxy_response_bytes())
         self.reading.add_to(app, lambda: parts.settings)
         self.consumers = consumer_entry.Loader(self.reading, self._load_cluster)
         self.consumers.add_to(app)

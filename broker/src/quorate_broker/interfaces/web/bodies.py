@@ -91,6 +91,16 @@ async def read(request: Request, max_bytes: int, seconds: float) -> bytes:
     return bytes(body)
 
 
+async def discard(request: Request, max_bytes: int, seconds: float) -> None:
+    """Read and drop the rest of a body, if there is any. If a connection is closed with unread
+    bytes, it is reset, and the client cannot read the response."""
+    # Starlette raises RuntimeError if the body has already ended.
+    with contextlib.suppress(TimeoutError, ClientDisconnect, HTTPException, RuntimeError):
+        async with silence.Timeout(seconds):
+            async for _ in _pieces(request, None, max_bytes):
+                pass
+
+
 def _too_long(max_bytes: int) -> HTTPException:
     return HTTPException(413, f"the body is longer than {max_bytes} bytes")
 

@@ -96,7 +96,9 @@ class GroupCoordinators:
         if host is None:
             raise KafkaError(ErrorCode.NOT_COORDINATOR, None)
         if not isinstance(command, OffsetFetch):
-            return await host.submit(command)
+            replying = host.submit(command)
+            del command  # a long subscription must not stay while its reply waits
+            return await replying
         # Before the coordinator answers an OffsetFetch, a majority of the replicas must confirm
         # that it is still the leader. A deposed coordinator could return a stale offset, which the
         # consumer would then commit again.

@@ -141,7 +141,8 @@ class TransactionCoordinators:
         topic = self._parts.controller.image.topics.get(TOPIC)
         coordinators = 1 if topic is None else len(topic.partitions)
         max_ids = self._parts.memory.transactional_ids(settings.max_ids, coordinators)
-        return dataclasses.replace(settings, max_ids=max_ids)
+        open_bytes = self._parts.memory.transaction_bytes(settings.max_open_bytes, coordinators)
+        return dataclasses.replace(settings, max_ids=max_ids, max_open_bytes=open_bytes)
 
     def invariants(self) -> None:
         """See `Coordinator.invariants`."""
@@ -229,10 +230,10 @@ class TransactionCoordinators:
             return False
         return True
 
-    def count_ids(self) -> int:
-        """Return the number of transactional ids in the active coordinators."""
+    def measure_memory(self) -> int:
+        """Return the bytes of the ids and transactions in the active coordinators."""
         machines = [host.machine for host in self._hosts.values()]
-        return sum(one.count_ids() for one in machines if isinstance(one, Coordinator))
+        return sum(one.used_bytes for one in machines if isinstance(one, Coordinator))
 
     def report(self) -> TransactionReport:
         """Return the transaction metrics of this broker."""

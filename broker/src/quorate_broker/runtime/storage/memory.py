@@ -79,6 +79,10 @@ class MemoryBudget:
         is_raised = settings.proxy_request_max_bytes > _DEFAULTS.proxy_request_max_bytes
         return sys.maxsize if is_raised else self.request_bytes() // 2
 
+    def proxy_response_bytes(self) -> int:
+        """The records that the readers of the HTTP Proxy have not received yet."""
+        return max(_MIN_TRAFFIC_BYTES, self.response_bytes() // 2)
+
     def native_buffer_bytes(self, threads: int, other_bytes: int = 0) -> int:
         """One kind of buffer in one thread of the native extension."""
         return self._leave(_NATIVE_BYTES, _CACHE_DIVISOR * threads, _MIN_CACHE_BYTES, other_bytes)
@@ -115,6 +119,10 @@ class MemoryBudget:
     def transactional_ids(self, usual: int, coordinators: int) -> int:
         """The ids of one coordinator. One broker may have to run all coordinators."""
         return self._share(usual, _CACHE_DIVISOR * coordinators * ID_BYTES, _MIN_IDS)
+
+    def transaction_bytes(self, usual: int, coordinators: int) -> int:
+        """The open transactions of one coordinator."""
+        return self._share(usual, _STATE_DIVISOR * coordinators, _MIN_OBJECT_BYTES)
 
     def object_bytes(self, usual: int) -> int:
         """The size of the objects that the broker uploads."""

@@ -13,6 +13,7 @@ from quorate_broker.features.proxy.reading import pages
 from quorate_broker.features.proxy.reading.service import MAX_READERS
 from quorate_broker.features.registry.decoding import UnavailableError
 from quorate_broker.interfaces.client.gateway import Partition
+from quorate_broker.runtime.storage.memory import MemoryBudget
 
 PARTITION = Partition("t", 0)
 RECORDS = memoryview(batch.build([batch.Record(None, b"x")] * 1000, timestamp_ms=1))
@@ -26,12 +27,14 @@ async def hold(budget: pages.Budget, readers: int, record_bytes: int) -> list[pa
     return held
 
 
-def test_every_reader_gets_records_while_all_others_are_stalled() -> None:
-    budget = pages.Budget()
+@pytest.mark.parametrize("memory_bytes", [256 << 20, 0])
+def test_every_reader_gets_records_while_all_others_are_stalled(memory_bytes: int) -> None:
+    limit_bytes = min(pages.MAX_HELD_BYTES, MemoryBudget(memory_bytes).proxy_response_bytes())
+    budget = pages.Budget(limit_bytes)
     held = asyncio.run(hold(budget, MAX_READERS, 8_000))
     assert all(page.positions[PARTITION] == page.count > 0 for page in held)
     assert max(len(page.body) for page in held) <= pages.MAX_PAGE_BYTES
-    assert sum(len(page.body) for page in held) == budget.held_bytes < pages.MAX_HELD_BYTES
+    assert sum(len(page.body) for page in held) == budget.held_bytes < limit_bytes
     for page in held:
         page.release()
     assert budget.held_bytes == 0

@@ -18,6 +18,7 @@ from quorate_broker.core.groups import records
 from quorate_broker.core.groups.classic import subscription
 from quorate_broker.core.groups.classic.states import TRANSITIONS, State
 from quorate_broker.core.groups.commands import JoinedMember, JoinGroup, Protocol
+from quorate_broker.core.groups.group_memory import MEMBER_BYTES, measure_protocols
 from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -63,15 +64,12 @@ class Member:
         return {protocol.name for protocol in self.protocols}
 
 
-def _count_bytes(protocols: Iterable[Protocol]) -> int:
-    return sum(len(protocol.name) + len(protocol.metadata) for protocol in protocols)
-
-
 class Group:
     """The members of one group, and the state of its rebalance."""
 
     __slots__ = (
         "_support",
+        "assignment_bytes",
         "changed_wall_ms",
         "generation",
         "group_id",
@@ -102,6 +100,7 @@ class Group:
         self.members: dict[str, Member] = {}
         self.subscription_bytes = 0
         """The size of all members' protocols, with their metadata."""
+        self.assignment_bytes = 0
         self.static: dict[str, str] = {}
         """Instance id -> member id."""
         self.pending: set[str] = set()
@@ -197,7 +196,8 @@ class Group:
         assert member.join_ticket is None, "the member still has an unanswered JoinGroup request"
         assert member.sync_ticket is None, "the member still has an unanswered SyncGroup request"
         del self.members[member.member_id]
-        self.subscription_bytes -= _count_bytes(member.protocols)
+        self.subscription_bytes -= measure_protocols(member.protocols)
+        self.assignment_bytes -= len(member.assignment)
         self._support.subtract(member.names)
         self.joining.discard(member.member_id)
         self.unsynced.discard(member.member_id)
@@ -222,16 +222,30 @@ class Group:
     def update(self, member: Member, command: JoinGroup) -> None:
         """Update protocols and timeouts of a member that joins again."""
         self._support.subtract(member.names)
-        self.subscription_bytes += _count_bytes(command.protocols) - _count_bytes(member.protocols)
+        self.subscription_bytes += measure_protocols(command.protocols) - measure_protocols(
+            member.protocols
+        )
         member.protocols = command.protocols
         self._support.update(member.names)
         member.session_timeout_ms = command.session_timeout_ms
         member.rebalance_timeout_ms = command.rebalance_timeout_ms
 
+    def assign(self, assignments: dict[str, bytes]) -> None:
+        """Replace the assignments of all members."""
+        for member in self.members.values():
+            member.assignment = assignments.get(member.member_id, b"")
+        self.assignment_bytes = sum(len(member.assignment) for member in self.members.values())
+
+    @property
+    def member_bytes(self) -> int:
+        return len(self.members) * MEMBER_BYTES + self.subscription_bytes + self.assignment_bytes
+
     def is_enlarged_by(self, command: JoinGroup) -> bool:
         """Whether the request adds a member, or makes the subscription of one longer."""
         member = self.members.get(self.static.get(command.instance_id or "", command.member_id))
-        return member is None or _count_bytes(command.protocols) > _count_bytes(member.protocols)
+        return member is None or measure_protocols(command.protocols) > measure_protocols(
+            member.protocols
+        )
 
     def find(self, member_id: str, instance_id: str | None) -> Member:
         """Returns the member. Raises KafkaError UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID if another
@@ -266,7 +280,8 @@ class Group:
 
     def _insert(self, member: Member) -> None:
         self.members[member.member_id] = member
-        self.subscription_bytes += _count_bytes(member.protocols)
+        self.subscription_bytes += measure_protocols(member.protocols)
+        self.assignment_bytes += len(member.assignment)
         self._support.update(member.names)
         if member.instance_id is not None:
             self.static[member.instance_id] = member.member_id

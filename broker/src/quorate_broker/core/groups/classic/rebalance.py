@@ -334,8 +334,7 @@ class Rebalancer:
         self, result: OutcomeBuilder, group: Group, assignments: dict[str, bytes]
     ) -> None:
         """Store the assignments of the leader and write the group's record."""
-        for member in group.members.values():
-            member.assignment = assignments.get(member.member_id, b"")
+        group.assign(assignments)
         size = sum(
             len(m.assignment) + len(m.metadata(group.protocol)) for m in group.members.values()
         )

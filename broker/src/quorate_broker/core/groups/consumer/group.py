@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
+from quorate_broker.core.groups import group_memory
 from quorate_broker.core.groups.consumer import record_values
 from quorate_broker.core.groups.consumer.member import Interest, Member, Partition
 from quorate_broker.core.wire.messages import consumer_group_records as wire
@@ -39,10 +40,18 @@ def topics_of(
     return frozenset(found)
 
 
+def _measure(member: Member) -> int:
+    size = group_memory.MEMBER_BYTES + group_memory.measure_topics(member.topics)
+    if member.classic is not None:
+        size += group_memory.measure_protocols(member.classic.protocols)
+    return size + len(member.regex)
+
+
 class ConsumerGroup:
     """The state of one group."""
 
     __slots__ = (
+        "_subscription_bytes",
         "assigned_ms",
         "changed_ms",
         "checked_version",
@@ -69,6 +78,7 @@ class ConsumerGroup:
         self.target_epoch = 0
         """The group epoch for which the target assignment was computed."""
         self.members: dict[str, Member] = {}
+        self._subscription_bytes = 0
         self.interests: Counter[Interest] = Counter()
         """The number of members with each subscription. Most groups have only one or two."""
         self.static: dict[str, str] = {}
@@ -119,6 +129,12 @@ class ConsumerGroup:
         gone = Counter(self.members[one].interest for one in without if one in self.members)
         return [one for one, count in self.interests.items() if count > gone[one]]
 
+    @property
+    def member_bytes(self) -> int:
+        matches = sum(len(regex.topics) for regex in self.regexes.values())
+        assigned_bytes = (len(self.owners) + matches) * group_memory.PARTITION_BYTES
+        return self._subscription_bytes + assigned_bytes
+
     # --- records
 
     def replay(self, key: wire.Key, value: Any) -> None:
@@ -167,6 +183,7 @@ class ConsumerGroup:
 
     def _put(self, member_id: str, member: Member | None) -> None:
         if (before := self.members.get(member_id)) is not None:
+            self._subscription_bytes -= _measure(before)
             self.interests[before.interest] -= 1
             if not self.interests[before.interest]:
                 del self.interests[before.interest]
@@ -174,6 +191,7 @@ class ConsumerGroup:
             self.members.pop(member_id, None)
         else:
             self.members[member_id] = member
+            self._subscription_bytes += _measure(member)
             self.interests[member.interest] += 1
 
     def _replay_assignment(self, member_id: str, value: Any) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorate_broker.core.groups import group_memory
 from quorate_broker.core.groups.consumer.member import Partition
 from quorate_broker.core.groups.share import added_partitions
 from quorate_broker.core.wire import batch, codec
@@ -30,6 +31,7 @@ class ShareGroup:
     """The state of one group; implements `groups.protocol.Group`."""
 
     __slots__ = (
+        "_topic_bytes",
         "assigned_ms",
         "assigned_version",
         "epoch",
@@ -51,6 +53,7 @@ class ShareGroup:
         """The group epoch, which increases when members, subscriptions or topics change."""
         self.first_counts: added_partitions.FirstCounts = {}
         self.members: dict[str, ShareMember] = {}
+        self._topic_bytes = 0
         self.targets: dict[str, frozenset[Partition]] = {}
         self.assigned_version = -1
         """The version of the cluster's topics for which `targets` was computed."""
@@ -86,6 +89,12 @@ class ShareGroup:
         """Whether all records of the group have been deleted."""
         return not (self.epoch or self.members)
 
+    @property
+    def member_bytes(self) -> int:
+        partitions = sum(len(self.targets.get(member_id, ())) for member_id in self.members)
+        assigned_bytes = partitions * group_memory.PARTITION_BYTES
+        return len(self.members) * group_memory.MEMBER_BYTES + self._topic_bytes + assigned_bytes
+
     def take_turn(self, member_id: str, where: Partition, now_ms: int, duration_ms: int) -> bool:
         holder, until_ms = self.turns.get(member_id, (where, 0))
         if holder != where and now_ms < until_ms:
@@ -99,18 +108,22 @@ class ShareGroup:
         if isinstance(key, wire.ShareGroupMetadataKey):
             self.epoch = 0 if value is None else value.epoch
             self.first_counts = added_partitions.decode(header)
-        elif value is None:
+            return
+        if (before := self.members.get(key.member_id)) is not None:
+            self._topic_bytes -= group_memory.measure_topics(before.topics)
+        if value is None:
             self.members.pop(key.member_id, None)
             self.sent.pop(key.member_id, None)
             self.epochs.pop(key.member_id, None)
             self.turns.pop(key.member_id, None)
         else:
-            self.members[key.member_id] = ShareMember(
+            member = self.members[key.member_id] = ShareMember(
                 value.rack_id,
                 value.client_id,
                 value.client_host,
                 frozenset(value.subscribed_topic_names),
             )
+            self._topic_bytes += group_memory.measure_topics(member.topics)
 
 
 def group_record(

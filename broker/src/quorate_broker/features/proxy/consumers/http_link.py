@@ -18,7 +18,7 @@ from starlette.types import Scope
 
 from quorate_broker.features.proxy.consumers.calls import MEDIA_TYPE, Call, Reply
 from quorate_broker.features.proxy.consumers.forwarding import ABSENT, Unreachable
-from quorate_broker.features.proxy.reading.pages import MAX_HELD_BYTES, Budget
+from quorate_broker.features.proxy.reading.pages import Budget
 from quorate_broker.interfaces.web.outgoing import FollowedConnector
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.config.tls_files import TlsFiles
@@ -74,7 +74,7 @@ class HttpLink:
         size = response.content_length
         if response.status != 200 or response.content_type != MEDIA_TYPE or size is None:
             raise ValueError(f"it sent an unexpected response with the status {response.status}")
-        if self._budget.held_bytes + size > MAX_HELD_BYTES:
+        if self._budget.held_bytes + size > self._budget.limit_bytes:
             raise ValueError(f"this node has no memory left for its response of {size} bytes")
         with self._budget.holding(size):
             return msgspec.msgpack.decode(await response.read(), type=Reply)

@@ -1,7 +1,8 @@
 """Limits the memory that the bodies and records of all produce requests occupy together.
 
 One request at a time may exceed the budget. Otherwise, large requests could keep each other from
-ever completing. The size limits of a single request bound that excess.
+ever completing. The size limits of a single request bound that excess. Small requests
+have a reserve, so that a crowd of large ones does not stop them.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ from quorate_broker.features.proxy.payload import Refusal
 
 Reserve = Callable[[int], None]
 """Adds bytes to a request's share of the budget. Raises Refusal 503 if the budget is used up."""
+_SMALL_PARTS = 256
+_RESERVE_PARTS = 4
 
 
 class MemoryBudget:
@@ -30,7 +33,9 @@ class MemoryBudget:
             nonlocal held_bytes, is_exempt
             if is_exempt:
                 return
-            if self._used_bytes + size <= limit_bytes:
+            is_small = held_bytes + size <= limit_bytes // _SMALL_PARTS
+            reserve_bytes = limit_bytes // _RESERVE_PARTS if is_small else 0
+            if self._used_bytes + size <= limit_bytes + reserve_bytes:
                 self._used_bytes += size
                 held_bytes += size
             elif self._is_overdrawn:

@@ -12,7 +12,7 @@ import contextlib
 import dataclasses
 import functools
 import hashlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from dataclasses import field
 
 import msgspec
@@ -91,10 +91,11 @@ class Handlers:
                 copied = cloud_events.with_utf8_values(asked.headers)
                 asked = dataclasses.replace(asked, headers=copied)
             parse = formats.with_options(formats.choose(request.headers, asked), asked)
-            with _errors_for_senders(), self._share(request) as reserve:
-                if not formats.is_v2(request.headers, asked):
-                    return await self._deliver(request, asked, parse, reserve)
-                placed = await self._produce(request, parse, reserve)
+            with _errors_for_senders():
+                async with self._share(request) as reserve:
+                    if not formats.is_v2(request.headers, asked):
+                        return await self._deliver(request, asked, parse, reserve)
+                    placed = await self._produce(request, parse, reserve)
         content: dict[str, object] = {"stored": statuses.count_stored(placed)}
         return _respond(content, "application/json", statuses.unless_all_stored(placed))
 
@@ -176,18 +177,26 @@ class Handlers:
         # Clients of Confluent's and Redpanda's proxies expect 200 after a partial failure.
         is_strict = partition is not None or payload.bare_media_type(content_type) != form
         errors = _errors_for_senders() if is_strict else contextlib.nullcontext()
-        with errors, self._share(request) as reserve:
-            placed = await self._produce(request, parse, reserve, conversion)
-            offsets = bytearray()
-            async for piece in pacing.paced(v2_format.encode_offsets(placed)):
-                offsets += piece
+        with errors:
+            async with self._share(request) as reserve:
+                placed = await self._produce(request, parse, reserve, conversion)
+                offsets = bytearray()
+                async for piece in pacing.paced(v2_format.encode_offsets(placed)):
+                    offsets += piece
         judge = statuses.unless_all_stored if is_strict else statuses.unless_any_stored
         ids = conversion.schema_ids if conversion else {}
         return _respond({"offsets": msgspec.Raw(offsets), **ids}, media_type, judge(placed))
 
-    def _share(self, request: Request) -> contextlib.AbstractContextManager[Reserve]:
+    @contextlib.asynccontextmanager
+    async def _share(self, request: Request) -> AsyncIterator[Reserve]:
         wanted_bytes = max(MIN_BUDGET_BYTES, BUDGET_FACTOR * self.max_body_bytes())
-        return self._budget.share(min(wanted_bytes, request.app.state.request_bytes()))
+        limit_bytes = min(wanted_bytes, request.app.state.request_bytes())
+        try:
+            with self._budget.share(limit_bytes) as reserve:
+                yield reserve
+        except Refusal:
+            await bodies.discard(request, self.max_body_bytes(), BODY_SECONDS)
+            raise
 
     async def _produce(
         self,
@@ -219,8 +228,11 @@ class Handlers:
 
     async def _read(self, request: Request, reserve: Reserve) -> bytes:
         body = bytearray()
-        await bodies.read_into(body, request, self.max_body_bytes(), BODY_SECONDS, reserve)
-        return bytes(body)
+        try:
+            await bodies.read_into(body, request, self.max_body_bytes(), BODY_SECONDS, reserve)
+            return bytes(body)
+        finally:
+            body.clear()  # a refusal keeps this frame while the rest of the body is discarded
 
     async def _parse(
         self, request: Request, parsed: Iterator[ProxyRecord | None], reserve: Reserve

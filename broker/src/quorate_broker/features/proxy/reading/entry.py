@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
@@ -35,7 +36,13 @@ _PREFLIGHT = {
 class Loader:
     """Creates a node's `Reading` on first use."""
 
-    def __init__(self, backend: Callable[[], Backend], tasks: asyncio.TaskGroup) -> None:
+    def __init__(
+        self,
+        backend: Callable[[], Backend],
+        tasks: asyncio.TaskGroup,
+        memory_bytes: int = sys.maxsize,
+    ) -> None:
+        self._memory_bytes = memory_bytes
         self._backend = backend
         self._tasks = tasks
         self._closing = asyncio.Event()
@@ -46,6 +53,8 @@ class Loader:
             from quorate_broker.features.proxy.reading.service import Reading
 
             self._reading = Reading(self._backend(), self._tasks, self._closing)
+            budget = self._reading.fetcher.budget
+            budget.limit_bytes = min(budget.limit_bytes, self._memory_bytes)
         return self._reading
 
     def add_to(self, proxy: Starlette, settings: Callable[[], config.Settings]) -> None:

@@ -26,10 +26,11 @@ from quorate_broker.shared.data_classes import dataclass
 
 MAX_PAGE_BYTES = 4 << 20
 MIN_PAGE_BYTES = 16 << 10
-SHARED_BYTES = 32 << 20
 MAX_HELD_BYTES = 48 << 20
-"""The total size of pages at which reads are refused. It is above `SHARED_BYTES`, because each
-page has room for at least one record."""
+"""The total size of pages at which reads are refused, unless the node has less memory."""
+_RESERVE_BYTES = 16 << 20
+"""Pages reach their least size this far below the limit, because each has room for one record."""
+_PAGE_PARTS = 8
 MAX_BATCH_BYTES = 32 << 20
 """The maximum size of a batch after decompression."""
 MAX_RECORDS = 1_000_000
@@ -55,14 +56,15 @@ class Wanted:
 class Budget:
     """The memory of all pages of a node."""
 
+    limit_bytes: int = MAX_HELD_BYTES
     held_bytes: int = 0
     decompressing: asyncio.Lock = field(default_factory=asyncio.Lock)
     """A reader that decodes by schema holds this lock until its batch counts in `held_bytes`."""
 
     @property
     def page_bytes(self) -> int:
-        share = (SHARED_BYTES - self.held_bytes) * MAX_PAGE_BYTES // SHARED_BYTES
-        return max(MIN_PAGE_BYTES, share)
+        shared_bytes = max(self.limit_bytes - _RESERVE_BYTES, self.limit_bytes // 2)
+        return max(MIN_PAGE_BYTES, (shared_bytes - self.held_bytes) // _PAGE_PARTS)
 
     @contextlib.contextmanager
     def holding(self, size: int) -> Iterator[None]:
@@ -74,7 +76,7 @@ class Budget:
             self.held_bytes -= size
 
     def check(self) -> None:
-        if self.held_bytes >= MAX_HELD_BYTES:
+        if self.held_bytes >= self.limit_bytes:
             raise Refusal(503, "slow readers hold all memory for reading; try again", 1)
 
 

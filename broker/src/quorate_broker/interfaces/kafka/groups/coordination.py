@@ -7,7 +7,8 @@ responds with NOT_COORDINATOR, and the client repeats FindCoordinator. The coord
 
 from __future__ import annotations
 
-from typing import TypeVar
+from collections.abc import Coroutine
+from typing import Any, TypeVar
 
 from quorate_broker.core.groups.commands import GroupCommand
 from quorate_broker.core.security.principal import Operation, ResourceType
@@ -34,8 +35,10 @@ def allowed(context: Context, call: Call, operation: Operation, group_id: str) -
 
 async def coordinate(context: Context, group_id: str, command: GroupCommand[R]) -> R:
     """Return the coordinator's reply. Raises KafkaError with a code that group clients handle."""
+    replying = context.coordinate(group_id, command)
+    del command  # see `coordinate_member`
     try:
-        return await context.coordinate(group_id, command)
+        return await replying
     except KafkaError as error:
         if error.code in GROUP_ERRORS:
             raise KafkaError(GROUP_ERRORS[error.code], error.message) from error
@@ -50,14 +53,20 @@ async def coordinate_allowed(
         raise KafkaError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
-    return await coordinate(context, group_id, command)
+    replying = coordinate(context, group_id, command)
+    del command  # see `coordinate_member`
+    return await replying
 
 
-async def coordinate_member(
+def coordinate_member(
     context: Context, call: Call, group_id: str, command: GroupCommand[R]
-) -> R:
-    """Like `coordinate`, for requests of members, which need the Read permission on the group."""
-    return await coordinate_allowed(context, call, Operation.READ, group_id, command)
+) -> Coroutine[Any, Any, R]:
+    """Like `coordinate`, for requests of members, which need the Read permission on the group.
+
+    Nothing keeps the command while the reply waits. A crowd of long subscriptions would otherwise
+    stay in memory even if the coordinator has refused them.
+    """
+    return coordinate_allowed(context, call, Operation.READ, group_id, command)
 
 
 def code_for_member(context: Context, error: KafkaError, member_epoch: int) -> ErrorCode:

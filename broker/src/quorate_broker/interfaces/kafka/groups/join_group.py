@@ -21,9 +21,12 @@ _SKIP_ASSIGNMENT_SINCE_VERSION = 9
 async def handle(
     context: Context, call: Call, request: join_group.JoinGroupRequest
 ) -> join_group.JoinGroupResponse:
-    command = _command(call, request)
+    replying = coordination.coordinate_member(
+        context, call, request.group_id, _command(call, request)
+    )
+    request.protocols = ()  # the connection keeps the request until it is answered
     try:
-        reply = await coordination.coordinate_member(context, call, request.group_id, command)
+        reply = await replying
     except KafkaError as error:
         return failed(call, request, error.code)
     return _response(call, reply)

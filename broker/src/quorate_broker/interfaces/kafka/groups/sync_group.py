@@ -22,17 +22,10 @@ async def handle(
     names_protocol = request.protocol_type is not None and request.protocol_name is not None
     if call.version >= _PROTOCOL_SINCE_VERSION and not names_protocol:
         return failed(call, request, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    command = commands.SyncGroup(
-        group_id=request.group_id,
-        member_id=request.member_id,
-        instance_id=request.group_instance_id,
-        generation=request.generation_id,
-        protocol_type=request.protocol_type,
-        protocol=request.protocol_name,
-        assignments=tuple((one.member_id, bytes(one.assignment)) for one in request.assignments),
-    )
+    replying = coordination.coordinate_member(context, call, request.group_id, _command(request))
+    request.assignments = ()  # the connection keeps the request until it is answered
     try:
-        reply = await coordination.coordinate_member(context, call, request.group_id, command)
+        reply = await replying
     except KafkaError as error:
         return failed(call, request, error.code)
     return sync_group.SyncGroupResponse(
@@ -51,3 +44,15 @@ def failed(
         # do not expect COORDINATOR_LOAD_IN_PROGRESS here, and some treat it as fatal.
         code = ErrorCode.REBALANCE_IN_PROGRESS
     return sync_group.SyncGroupResponse(error_code=code, assignment=b"")
+
+
+def _command(request: sync_group.SyncGroupRequest) -> commands.SyncGroup:
+    return commands.SyncGroup(
+        group_id=request.group_id,
+        member_id=request.member_id,
+        instance_id=request.group_instance_id,
+        generation=request.generation_id,
+        protocol_type=request.protocol_type,
+        protocol=request.protocol_name,
+        assignments=tuple((one.member_id, bytes(one.assignment)) for one in request.assignments),
+    )
