@@ -61,14 +61,19 @@ def read(session: Session, chosen: Namespace) -> None:
         raise CommandError("this command prints JSON Lines, and has no --template")
     path = _path(chosen.id, chosen.name)
     errors = []
+    advice: list[str] = []
     for log in _select(session.admin.call("GET", path)["logs"], chosen):
         try:
             for row in _read_log(session, path, log, max(chosen.start, log["start_offset"] or 0)):
                 sys.stdout.write(export.to_line(row, export.Layout("jsonl")).decode())
         except (CommandError, batch.BatchError) as error:
             errors.append(f"{log['topic']}/{log['partition']} is incomplete: {error}")
+            advice += getattr(error, "__notes__", ())
     if errors:
-        raise CommandError("; ".join(errors))
+        failure = CommandError("; ".join(errors))
+        for note in dict.fromkeys(advice):
+            failure.add_note(note)
+        raise failure
 
 
 def _select(logs: Sequence[Json], chosen: Namespace) -> list[Json]:
