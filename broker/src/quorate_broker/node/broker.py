@@ -151,7 +151,8 @@ class Broker:
         native_path = None if self.extension is None else self.extension.path
         self.context = NodeContext(parts, resources.authorizer, disk_space, native_path)
         self.users = Users(self.context, source)
-        self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, disks)
+        self.spare = SpareMetadata(parts, resources, replicas.is_only_member)
+        self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, self.spare.covers)
         self._dns = DnsReadiness(parts, environment.resolves, self._view.has_java_clients)
         self._membership_reconciler = MembershipReconciler(parts, replicas.events.replicas_changed)
         self._peer_addresses = PeerAddresses(peers, resources.cluster_memory.known.seeds)
@@ -216,7 +217,6 @@ class Broker:
         first_users = {"first users": self.users.create_first(users_file)} if users_file else {}
         tokens = self.context.tokens
         changes = parts.leaders.changes
-        spare = SpareMetadata(parts, self._resources, self._replicas.is_only_member)
         owns_process = self._resources.environment.collector is not None
         return (
             first_users
@@ -239,7 +239,7 @@ class Broker:
                 "replica recovery": self._replicas.recovery.run(),
                 "offline replicas": offline_replicas.report(parts),
                 "retired logs": RetiredLogs(parts, disk, self.disk_space).run(),
-                "spare metadata": spare.run(),
+                "spare metadata": self.spare.run(),
                 "survivors": Survivors(parts, lambda: self._view.serving).run(),
                 "settings": self.config_publisher.run(),
                 "transaction markers": self.context.transactions.run(),

@@ -298,6 +298,8 @@ class Node:
             self._start_check.demote()
             self.restarts = True
         elif self.failure is None and self._stop.is_set():
+            if self.broker is not None:
+                self.broker.spare.save_at_stop()
             try:
                 self._datadir.seal()
                 self._progress.record_stop()

@@ -8,6 +8,7 @@ from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import read_whole
 from quorate_broker.core.metadata import commands, producer_ids
 from quorate_broker.core.metadata.conditions import Trouble
+from quorate_broker.runtime.replicas import quorum_recovery
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.changing_disks import run
@@ -392,6 +393,58 @@ def test_a_topic_that_is_newer_than_the_spare_metadata_keeps_its_records(is_log_
         kept = log.path.replace("/groups/", "/retired/") + ".unlisted.1"
         content = b"".join(disk.content(f"{kept}/{segment.name}") for segment in log.segments)
         assert all(value in content for value in VALUES)
+
+    run(1, test)
+
+
+async def purge_topic(site):
+    context = site.broker().context
+    topic_id = str(context.image.topics["t"].id)
+    await context.controller(commands.DeleteTopics(("t",)))
+    await context.controller(commands.PurgeTopics((topic_id,)))
+
+
+async def lose_metadata_log(site):
+    site.disks[1].unlink(find_metadata_file(site.disks[1], ".log"))
+    site.launch(1)
+    await advance(5)
+    await quorum_recovery.recover(site.broker().parts, (), ())
+    await site.start()
+
+
+def test_the_spare_metadata_has_the_last_changes_before_a_clean_stop():
+    async def test(site):
+        await fill(site, 1)
+        await advance(2)
+        await site.change("log.retention.ms", 10**12)  # the next copy is due a second later
+        await advance(0.1)
+        await purge_topic(site)
+        await site.halt()
+        await lose_metadata_log(site)
+        assert "t" not in site.broker().context.image.topics
+
+    run(1, test)
+
+
+def test_a_purged_topic_that_the_spare_metadata_still_lists_is_not_founded_again():
+    async def test(site):
+        log = await fill(site, 1)
+        group = site.led.group
+        await advance(2)
+        disk = site.disks[1]
+        disk.fault = lambda _, path: errno.ENOSPC if path == "/data/raft/metadata.tmp" else None
+        await purge_topic(site)
+        await advance(5)
+        assert not disk.exists(log.path), "a full disk must get its space back"
+        await site.restart(*site.settings)
+        await advance(5)
+        await site.halt()
+        disk.fault = None
+        await lose_metadata_log(site)
+        await advance(5)
+        assert site.replicas("t")[1].state.is_lost
+        await purge_topic(site)
+        await site.expect(lambda: not site.broker().parts.disks.has_term(group), "its term stays")
 
     run(1, test)
 

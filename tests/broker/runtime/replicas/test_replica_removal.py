@@ -43,6 +43,7 @@ def test_a_replica_is_closed_before_its_removal_waits(monkeypatch: pytest.Monkey
             controller=SimpleNamespace(image=image),
             peers=SimpleNamespace(me=Peer(1, "a")),
             replica_manager=replica_manager,
+            disks=None,
             backups=SimpleNamespace(unrestored=set()),
         )
         coordinators = SimpleNamespace(unhost=lambda *_: None)

@@ -2,12 +2,13 @@
 
 A damaged metadata log is normally copied again from another broker. A single broker has no such
 source, and without the metadata, the intact logs of all its topics would be useless. It therefore
-writes its image to `raft/metadata`, at most once a second.
+writes its image to `raft/metadata`, at most once a second, and at a clean stop.
 
 If the log is damaged, or ends before the copy, it moves to retired/. The new log begins with the
 copy and the intact records that follow it. Nothing shows whether later records are missing, so that
 log waits for `recover`. A topic that the result lacks moves to retired/ too, or it would be deleted
-as a leftover. Read next: `metadata_snapshots`.
+as a leftover. A topic whose deletion the result lacks still has its terms (`covers`), so its logs
+count as lost, and are not founded again. Read next: `metadata_snapshots`.
 """
 
 from __future__ import annotations
@@ -107,6 +108,24 @@ class SpareMetadata:
                 log.debug("%s/%s cannot be written, trying again: %s", self._folder, NAME, error)
             await asyncio.sleep(PAUSE_S)
 
+    def covers(self, offset: int) -> bool:
+        """Whether a restore cannot undo the records before `offset`."""
+        return not self._find_wanted_offset() or offset <= (self._saved_offset or 0)
+
+    def save_at_stop(self) -> None:
+        """Blocking; the disk jobs must have ended."""
+        offset = self._find_wanted_offset()
+        if not self._has_caught_up or self.covers(offset):
+            return
+        try:
+            self._write_copy(offset, self._parts.controller.image.encode())
+        except OSError as error:
+            log.warning("%s/%s lacks the last changes of metadata: %s", self._folder, NAME, error)
+
+    def _write_copy(self, offset: int, image: bytes) -> None:
+        replace_file(self._disk, self._folder, NAME, statefile.encode(offset, image))
+        self._saved_offset = offset
+
     @property
     def _damage(self) -> BaseException | None:
         error = self._metadata.error
@@ -133,7 +152,7 @@ class SpareMetadata:
 
         def store() -> None:
             if offset:
-                replace_file(disk, self._folder, NAME, statefile.encode(offset, image))
+                self._write_copy(offset, image)
             elif disk.exists(path):
                 disk.unlink(path)
                 disk.sync_dir(self._folder)
@@ -175,7 +194,7 @@ class SpareMetadata:
             image.restore(spare.image)
             offset = _replay_intact(self._disk, self._metadata.log.path, image, spare.next_offset)
             content = image.encode()
-            replace_file(self._disk, self._folder, NAME, statefile.encode(offset, content))
+            self._write_copy(offset, content)
             self._retire_unlisted(image, opened)
             return self._write_log(Spare(offset, content), term)
 

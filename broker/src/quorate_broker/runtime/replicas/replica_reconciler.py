@@ -24,6 +24,7 @@ import asyncio
 import contextlib
 import logging
 import uuid
+from collections.abc import Callable
 
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.metadata.image import PartitionInfo, Topic
@@ -41,7 +42,6 @@ from quorate_broker.runtime.replicas.replica_manager import (
     group_name,
 )
 from quorate_broker.runtime.settings.component_settings import topic_log, topic_raft
-from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import pacing, waiting
 
 log = logging.getLogger("quorate_broker.node.replicas.replica_reconciler")
@@ -61,12 +61,19 @@ class ReplicaReconciler:
     """Keeps this broker's replicas consistent with the metadata. `run` is the background task."""
 
     def __init__(
-        self, parts: BrokerComponents, context: NodeContext, datadir: DataDir, disks: Disks
+        self,
+        parts: BrokerComponents,
+        context: NodeContext,
+        datadir: DataDir,
+        is_final: Callable[[int], bool],
     ) -> None:
+        """`is_final` returns whether the metadata before an offset would outlast damage to its
+        log (`metadata.spare`)."""
         self._parts = parts
         self._context = context
         self._datadir = datadir
-        self._disks = disks
+        self._disks = parts.disks
+        self._is_final = is_final
         self._me = Member(parts.peers.me.node_id, parts.peers.me.incarnation)
         self._triggered = asyncio.Event()
         self._is_current = False
@@ -85,6 +92,9 @@ class ReplicaReconciler:
         """The restored partitions for which an attempt to abort these transactions is running."""
         self._undeleted: set[str] = set()
         """The Raft groups whose files are still on disk although their topic is deleted."""
+        self._purged: dict[str, int] = {}
+        """The Raft groups of purged topics that still have a term, each with an offset of the
+        metadata that follows the purge."""
         self._again = False
         """Whether work is left, so that a pass must run even if the metadata does not change."""
         self._open: set[tuple[uuid.UUID, int]] = set()
@@ -299,7 +309,7 @@ class ReplicaReconciler:
                 await self._remove(*key)
             elif key in self._open or key not in self.kept:
                 await self._shut(*key)
-        if before is None or before - self._topics:
+        if before is None or before - self._topics or self._purged:
             self._prune_votes()
         if before is not None and before - self._topics:
             self._context.groups.remove_topics(before - self._topics)
@@ -313,11 +323,20 @@ class ReplicaReconciler:
             self._unknown |= {key} - self._open
 
     def _prune_votes(self) -> None:
-        """Drop the terms and votes of deleted topics. The votes of moved replicas are kept."""
-        image = self._parts.controller.image
+        """Drop the terms and votes of deleted topics. The votes of moved replicas are kept.
+
+        While the topic could return, only its terms keep its logs from being founded again.
+        """
+        controller = self._parts.controller
+        image = controller.image
         deleted = [one.topic for one in image.deleted_topics.values()]
         living = {one for topic in (*image.topics.values(), *deleted) for one in topic.groups}
-        self._disks.retain_groups(living | {METADATA_GROUP} | self._undeleted)
+        living |= {METADATA_GROUP, *self._undeleted}
+        gone = self._disks.list_groups() - living
+        offsets = {group: self._purged.get(group, controller.next_offset) for group in gone}
+        self._purged = {group: at for group, at in offsets.items() if not self._is_final(at)}
+        self._again = self._again or bool(self._purged)
+        self._disks.retain_groups(living | self._purged.keys())
 
     async def _remove_moved_replicas(self) -> None:
         """Delete the replicas that have moved to other brokers, if their leaders agree."""

@@ -145,6 +145,11 @@ class Disks:
         self._next_journal_job()
         return True
 
+    def list_groups(self) -> Set[str]:
+        """Returns the Raft groups that have a term or a vote."""
+        assert self._journal is not None
+        return self._journal.states.keys()
+
     def retain_groups(self, living: Set[str]) -> None:
         """Remove the terms and votes of deleted Raft groups. `living` lists the existing groups.
 
