@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from quorate_broker.core.log import vote_journal
 from quorate_broker.core.log.append_journal.journal import AppendJournal
-from quorate_broker.core.log.datadir import JOURNAL, NODE_FILE, DataDir
+from quorate_broker.core.log.datadir import JOURNAL, NODE_FILE, DataDir, IncompleteError
 from quorate_broker.core.log.disk import FULL, Disk, OsDisk
 from quorate_broker.core.log.disk_layers.ballast import BallastDisk
 from quorate_broker.core.log.disk_layers.own_directory import OwnDirectory
@@ -502,7 +502,14 @@ class Node:
     def _take_datadir(self) -> DataDir:
         incarnation = str(new_uuid(self._random))
         path = self._settings.data_dir
-        datadir = DataDir.open(self._disk, path, self._settings.node_id, incarnation)
+        node_id = self._settings.node_id
+        try:
+            datadir = DataDir.open(self._disk, path, node_id, incarnation)
+        except IncompleteError:
+            if not self._settings.clone_takeover_enable:
+                raise
+            DataDir.accept_incomplete(self._disk, path, node_id)
+            datadir = DataDir.open(self._disk, path, node_id, incarnation)
         try:
             self._refuse_another_cluster(datadir)
             has_votes = self._open_votes(datadir)

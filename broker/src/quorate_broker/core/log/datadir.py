@@ -75,7 +75,10 @@ _DOUBTFUL = "doubtful"
 """The same, for a directory that lacks the last start that the cluster knows."""
 _MARKS = (_DAMAGED_JOURNAL, _LOST_VOTES, _DOUBTFUL)
 """From the most to the least trusted."""
-_COPY_AGAIN = "If the directory is an incomplete copy, copy the original again instead"
+_COPY_AGAIN = (
+    "If the directory is an incomplete copy, copy the original again. If the original is lost, "
+    "start this node with clone.takeover.enable=true to keep the records that the directory has"
+)
 _LIKE_A_COPY = "Each replica catches up with its leader before its vote counts. Check the disk"
 MAX_START_IDS = 32
 _LOCK = "LOCK"
@@ -133,6 +136,10 @@ class _DamagedNodeError(DataDirError):
     """node.json is not what any version has written."""
 
 
+class IncompleteError(DataDirError):
+    """The directory has data, but lacks node.json or its votes. See `DataDir.accept_incomplete`."""
+
+
 class DataDir:
     """A data directory that this process has locked. `open` locks it, and `close` releases it."""
 
@@ -165,13 +172,11 @@ class DataDir:
 
         - another process holds the lock,
         - the directory belongs to another node,
-        - node.json has an unknown format, or is damaged and cannot be rebuilt, or
-        - the directory is a copy that has data, but lacks node.json or the vote journal.
+        - node.json has an unknown format, or
+        - node.json or the vote journal is lost and cannot be rebuilt (IncompleteError).
         """
         disk.mkdirs(path)
-        lock = disk.lock(f"{path}/{_LOCK}")
-        if lock is None:
-            raise DataDirError(f"{path} is in use by another process (its LOCK is held)")
+        lock = _take_lock(disk, path)
         try:
             node = _find_node(disk, path) or _begin(disk, path, NodeFile(node_id, incarnation))
             if node.node_id != node_id:
@@ -209,6 +214,28 @@ class DataDir:
         except BaseException:
             disk.close(lock)
             raise
+
+    @classmethod
+    def accept_incomplete(cls, disk: Disk, path: str, node_id: int) -> None:
+        """Make a directory usable after `open` has raised IncompleteError. Blocking.
+
+        Only an administrator knows that no more files will arrive. A member's directory becomes
+        doubtful, and `open` rebuilds its votes (`lost_votes`). If no file names the member, the
+        data moves to retired/, and the broker gets a new identity, which has never voted.
+        """
+        unknown = NodeFile(node_id, "unknown")
+        with contextlib.closing(cls(disk, path, _take_lock(disk, path), unknown, None)) as datadir:
+            if (member := _find_member(disk, path)) is not None:
+                datadir._mark_doubtful(member)
+                log.warning("%s is incomplete, and is used as a doubtful copy", path)
+                return
+            replay.restore_segments(disk, replay.read_journal(disk, path), may_be_stale=True)
+            log.warning(
+                "%s is incomplete, and no file names its owner. The broker starts empty, and keeps "
+                "the files in %s for `quorate recover` and `quorate retired read`",
+                path,
+                datadir.set_aside(),
+            )
 
     @property
     def trust(self) -> DirectoryTrust:
@@ -510,6 +537,12 @@ class DataDir:
         self._disk.close(self._lock)
 
 
+def _take_lock(disk: Disk, path: str) -> int:
+    if (lock := disk.lock(f"{path}/{_LOCK}")) is None:
+        raise DataDirError(f"{path} is in use by another process (its LOCK is held)")
+    return lock
+
+
 def make_start_id(random_id: str) -> str:
     return random_id[-12:]
 
@@ -564,9 +597,7 @@ def _find_node(disk: Disk, path: str) -> NodeFile | None:
         return read_node(disk, path) or _rebuild_node(disk, path, f"{path}/{NODE_FILE} is missing")
     except (_DamagedNodeError, UnreadableError) as error:
         if (rebuilt := _rebuild_node(disk, path, str(error))) is None:
-            raise DataDirError(
-                f"{error}; restore it from a copy, or start this node with an empty directory"
-            ) from error
+            raise IncompleteError(f"{error}. {_COPY_AGAIN}") from error
         return rebuilt
 
 
@@ -578,10 +609,25 @@ def _rebuild_node(disk: Disk, path: str, damage: str) -> NodeFile | None:
     if owner.lock_identity != disk.file_identity(f"{path}/{_LOCK}"):
         return None
     log.error("%s. The broker rebuilds it from %s. %s", damage, start_history.NAME, _LIKE_A_COPY)
+    return _mark_damaged(disk, path, _from_starts(disk, path, kept))
+
+
+def _from_starts(disk: Disk, path: str, kept: start_history.StartHistory) -> NodeFile:
+    owner = kept.owner
+    assert owner is not None
     node = NodeFile(owner.node_id, kept.incarnation, owner.cluster_id, _FORMED_PHASE, owner.genesis)
     if disk.exists(f"{path}/{blocks.FOLDER}"):
         node = replace(node, format=APPEND_JOURNAL_FORMAT)
-    return _mark_damaged(disk, path, _with_starts(node, kept))
+    return _with_starts(node, kept)
+
+
+def _find_member(disk: Disk, path: str) -> NodeFile | None:
+    """Returns the member of a cluster that node.json or starts.json names."""
+    with contextlib.suppress(_DamagedNodeError, UnreadableError):
+        if (node := read_node(disk, path)) is not None and node.phase == _FORMED_PHASE:
+            return node
+    kept = start_history.read(disk, path)
+    return None if kept is None or kept.owner is None else _from_starts(disk, path, kept)
 
 
 def _restore_votes(disk: Disk, path: str, node: NodeFile) -> NodeFile:
@@ -612,9 +658,9 @@ def _begin(disk: Disk, path: str, node: NodeFile) -> NodeFile:
     """Initializes an empty directory. Refuses a directory that has data but lost its node.json."""
     for name in (_GROUPS, "raft"):
         if disk.exists(f"{path}/{name}") and disk.listdir(f"{path}/{name}"):
-            raise DataDirError(
-                f"{path} holds data but no {NODE_FILE}, so the node that owns the data is unknown; "
-                f"restore {NODE_FILE}, or start this node with an empty directory. {_COPY_AGAIN}"
+            raise IncompleteError(
+                f"{path} holds data but no {NODE_FILE}, so the node that owns the data is unknown. "
+                f"{_COPY_AGAIN}"
             )
     return _write(disk, path, node)
 
@@ -720,9 +766,9 @@ def _without_votes(disk: Disk, path: str, node: NodeFile, incarnation: str) -> N
     identity and keeps only the cluster id.
     """
     if disk.listdir(f"{path}/{_GROUPS}"):
-        raise DataDirError(
+        raise IncompleteError(
             f"{path} holds replicas but no {JOURNAL}. This node's votes are lost, so it cannot "
-            f"take part in elections; start this node with an empty directory. {_COPY_AGAIN}"
+            f"take part in elections. {_COPY_AGAIN}"
         )
     if node.phase != _FORMED_PHASE and not _is_copy(disk, path, node):
         return node

@@ -53,6 +53,9 @@ def read(disk: Disk, datadir: DataDir, settings: config.Settings) -> KnownCluste
     known = checked_file.read(disk, datadir.path, NAME, _DECODER) or KnownCluster()
     if (node.cluster_id or settings.cluster_id) not in ("", known.cluster_id):
         known = KnownCluster()
+    is_only_member = known.members == (node.node_id,)
+    if settings.clone_takeover_enable and is_only_member and not node.cluster_id:
+        known = KnownCluster()  # no broker is left that could admit this empty directory
     timeline = known.timeline if known.incarnation == node.incarnation else Timeline()
     # If another seed has got a new address, this may be a copy of the cluster in another place.
     # Such a copy must not contact the original brokers.

@@ -166,9 +166,9 @@ class NodeSettings:
         "clone.takeover.enable",
         Kind.BOOLEAN,
         False,
-        "Whether a data directory that was started beside its running original may take the"
-        " broker's place, as a doubtful copy, once the original has stopped. A clone that runs at"
-        " the broker's address does not need this setting",
+        "Whether a clone, or a copy that lacks node.json or its votes, may take the broker's"
+        " place, as a doubtful copy, once the original has stopped. A clone that runs at the"
+        " broker's address does not need this setting",
     )
     rpc_host: str = string(
         "rpc.host", "0.0.0.0", "Bind address of the RPC listener for other brokers"
