@@ -70,12 +70,13 @@ class Places(Generic[T]):
         """Returns the connection that gives way to the one that was just added for `host`, if any.
 
         It belongs to the address with the most: the oldest if that has stalled, and otherwise the
-        newest, which has cost the least work, if `host` has at most half as many.
+        newest, which has cost the least work, if `host` has fewer. So each address can have an
+        equal part of the places.
         """
         most = max(self._by_host.values(), key=len)
         if is_stalled(oldest := next(iter(most))):
             return oldest
-        return next(reversed(most)) if 2 * self.count(host) <= len(most) else None
+        return next(reversed(most)) if self.count(host) < len(most) else None
 
 
 class Newcomers(Generic[T]):
