@@ -40,3 +40,15 @@ def test_a_follower_that_commits_depend_on_has_a_limited_reserve() -> None:
     assert window.has_reserve(2)
     window.report(2, "b", WINDOW_BYTES)
     assert not window.has_reserve(2)
+
+
+def test_a_smaller_window_holds_less_and_still_gives_each_group_its_turn() -> None:
+    woken: list[str] = []
+    window = SendWindow(woken.append)
+    window.report(2, "a", 8 * TURN_BYTES)
+    window.limit_bytes = 4 * TURN_BYTES
+    assert not window.may_catch_up(2, "b")
+    assert not window.has_reserve(2)
+    window.report(2, "b", 0, is_waiting=True)
+    window.report(2, "a", 3 * TURN_BYTES)
+    assert woken == ["b"]

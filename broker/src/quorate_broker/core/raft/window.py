@@ -51,6 +51,8 @@ class SendWindow:
         wake: Callable[[str], None] = lambda _: None,
         find_pressure: Callable[[int, str], Pressure] = lambda _, __: Pressure.NONE,
     ) -> None:
+        self.limit_bytes = WINDOW_BYTES
+        """The size of each window. It is smaller while the broker is short of memory."""
         self._wake = wake
         self.find_pressure = find_pressure
         self._destinations: dict[int, _Destination] = defaultdict(_Destination)
@@ -61,11 +63,11 @@ class SendWindow:
         if group in to.woken:
             to.woken.remove(group)
             return True
-        return to.total < WINDOW_BYTES and not to.waiting
+        return to.total < self.limit_bytes and not to.waiting
 
     def has_reserve(self, node_id: int) -> bool:
         """Whether a group may skip its turn, because it cannot commit without this follower."""
-        return self._destinations[node_id].total < 2 * WINDOW_BYTES
+        return self._destinations[node_id].total < 2 * self.limit_bytes
 
     def report(self, node_id: int, group: str, size: int, is_waiting: bool = False) -> None:
         """Sets the group's unacknowledged bytes. A waiting group is woken when it has its turn."""
@@ -78,7 +80,7 @@ class SendWindow:
             to.waiting[group] = None
         else:
             to.waiting.pop(group, None)
-        while to.waiting and to.total + len(to.woken) * TURN_BYTES < WINDOW_BYTES:
+        while to.waiting and to.total + len(to.woken) * TURN_BYTES < self.limit_bytes:
             del to.waiting[first := next(iter(to.waiting))]
             to.woken.add(first)
             self._wake(first)

@@ -147,7 +147,7 @@ class ReplicaManager:
     def __init__(self, parts: ReplicaResources, listener: ReplicaListener) -> None:
         self._parts = parts
         self._opener = LogOpener(parts.me, parts.disk, parts.datadir)
-        self._window = SendWindow(self._resume_sending, parts.find_pressure)
+        self.window = SendWindow(self._resume_sending, parts.find_pressure)
         self._listener = listener
         self._random = random.Random(parts.random.getrandbits(128))
         """The source of the election timeouts. `parts.random` needs a system call for each one."""
@@ -347,7 +347,7 @@ class ReplicaManager:
                 throttle=parts.throttle,
                 contacts=self.scheduler.contacts,
                 queues_elections=True,
-                window=self._window,
+                window=self.window,
             )
         replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, self._random)
         replica.keep_long_cuts(functools.partial(retired.find_cut_path, parts.datadir.path, group))
@@ -390,7 +390,7 @@ class ReplicaManager:
         if partition is not None:
             self.scheduler.remove(partition)
             partition.close()
-            self._window.release(group)
+            self.window.release(group)
             self._report_driven(partition)
             await partition.settled()
             await self._close_logs(partition)

@@ -15,9 +15,11 @@ from pathlib import Path
 
 from quorate_broker.core.groups import group_memory
 from quorate_broker.core.partition.producers import PRODUCER_BYTES
+from quorate_broker.core.raft import window
 from quorate_broker.core.transactions.known_ids import ID_BYTES
 from quorate_broker.interfaces.kafka import response_memory
 from quorate_broker.interfaces.kafka.fetch import fetch_sessions
+from quorate_broker.interfaces.net.peers import pace
 from quorate_broker.shared import portability
 from quorate_broker.shared.config import Settings
 from quorate_broker.shared.data_classes import dataclass
@@ -82,6 +84,14 @@ class MemoryBudget:
     def proxy_response_bytes(self) -> int:
         """The records that the readers of the HTTP Proxy have not received yet."""
         return max(_MIN_TRAFFIC_BYTES, self.response_bytes() // 2)
+
+    def queue_bytes(self, other_bytes: int = 0) -> int:
+        """The new entries that wait for one follower. All followers' queues share these bytes."""
+        return self._leave(pace.MAX_LIMIT_BYTES, _TRAFFIC_DIVISOR, _MIN_TRAFFIC_BYTES, other_bytes)
+
+    def catch_up_bytes(self, other_bytes: int = 0) -> int:
+        """The committed entries that are on their way to one follower."""
+        return self._leave(window.WINDOW_BYTES, _CACHE_DIVISOR, _MIN_CACHE_BYTES, other_bytes)
 
     def native_buffer_bytes(self, threads: int, other_bytes: int = 0) -> int:
         """One kind of buffer in one thread of the native extension."""

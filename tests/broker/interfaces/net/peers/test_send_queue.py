@@ -125,3 +125,9 @@ def test_the_sizes_follow_the_speed_of_the_link():
 
 def test_an_idle_link_may_have_become_slow_without_the_kernel_knowing():
     assert carry_for_a_while(0, 10**9) == Pace(may_cut=True)
+
+
+def test_the_queue_of_a_fast_link_fits_into_the_memory():
+    fast = carry_for_a_while(10**9, 10**9)
+    assert fast.fit(pace.MAX_LIMIT_BYTES) == fast
+    assert fast.fit(9 << 20) == fast._replace(budget_bytes=2 << 20, limit_bytes=8 << 20)

@@ -20,6 +20,7 @@ MIN_BUDGET_BYTES = 512 << 10
 MAX_BUDGET_BYTES = 16 << 20
 MIN_LIMIT_BYTES = 16 << 20
 BUDGETS_PER_LIMIT = 4
+MAX_LIMIT_BYTES = BUDGETS_PER_LIMIT * MAX_BUDGET_BYTES
 MEMORY_MS = 500
 """The budget grows by what the link has carried in about this time."""
 
@@ -37,6 +38,12 @@ class Pace(NamedTuple):
     """Whether the other broker's version can join the pieces of a frame."""
     kernel_bytes: int = IDLE_PIECE_BYTES
     """The unsent data that the kernel may hold."""
+
+    def fit(self, most_bytes: int) -> Pace:
+        """Returns the sizes for a queue that may take only this much memory."""
+        limit = min(self.limit_bytes, _round_down(most_bytes))
+        budget = min(self.budget_bytes, limit // BUDGETS_PER_LIMIT)
+        return self._replace(budget_bytes=budget, limit_bytes=limit)
 
 
 class LinkMeter:
