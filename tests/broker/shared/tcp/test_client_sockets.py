@@ -11,6 +11,7 @@ import pytest
 
 from quorate_broker.shared.tcp import client_sockets, descriptors, listening
 from quorate_broker.shared.tcp.client_sockets import SOCKETS_PER_PASS, SOCKETS_S
+from quorate_testkit.broker.harnesses.call_counter import count_calls
 
 
 class Sockets:
@@ -64,6 +65,18 @@ def test_a_broker_goes_first_and_another_address_does_not_wait_for_the_crowd(soc
     sockets.add_ready("neighbour")
     sockets.add_ready("broker", is_client=False)
     assert sockets.run_pass() == ["broker", "crowd", "neighbour", "crowd"]
+
+
+def test_a_waiting_socket_costs_no_calls_beyond_those_of_the_selector(sockets):
+    sockets.cost_s = SOCKETS_S
+    counts = []
+    for _ in range(2):
+        for _ in range(50):
+            sockets.add_ready("crowd")
+        sockets.run_pass()
+        selecting = count_calls(lambda: sockets.loop._selector.select(0))
+        counts.append(count_calls(sockets.run_pass) - selecting)
+    assert counts[1] <= counts[0]
 
 
 def test_a_socket_that_stops_reading_while_it_waits_is_not_read(sockets):

@@ -61,12 +61,15 @@ class ClientLoop(asyncio.SelectorEventLoop):
             return
         others = []
         ready: _Ready = {}
+        queued = self._queued
         for key, mask in events:
+            reader, writer = key.data
+            if mask == selectors.EVENT_READ and reader in queued:
+                continue  # the selector reports a waiting socket again in each pass
             client = self._clients.get(key.fd)
             if client is None or client[0].fileno() < 0:
                 others.append((key, mask))
                 continue
-            reader, writer = key.data
             if mask & selectors.EVENT_READ:
                 ready[reader] = client[1]
             if mask & selectors.EVENT_WRITE:

@@ -1,4 +1,4 @@
-"""A request that fails after it has waited is freed without a garbage collection."""
+"""Measuring a request costs little, and keeps no failed request in memory."""
 
 import asyncio
 import contextlib
@@ -8,7 +8,10 @@ from unittest import mock
 
 import pytest
 
+from quorate_broker.core.wire.apis import ApiKey
+from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.net.clients.request_time import RequestTimer
+from quorate_broker.shared.loop_load import Traffic
 
 
 class Request:
@@ -41,3 +44,17 @@ async def test_the_error_of_a_future_leaves_no_cycle(is_handled: bool) -> None:
         assert not alive
     finally:
         gc.enable()
+
+
+async def test_the_account_is_built_again_only_if_the_request_differs() -> None:
+    timer = RequestTimer(mock.Mock())
+
+    def begin(client_id: str) -> object:
+        timer.begin(Call(7, client_id, "plain"), ApiKey.PRODUCE)
+        return timer._account
+
+    first = begin("a")
+    assert begin("a") is first
+    timer.specify(Traffic.RECOMPRESSION)
+    assert begin("a") == first
+    assert begin("b") != first

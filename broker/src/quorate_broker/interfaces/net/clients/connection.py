@@ -83,6 +83,7 @@ class Connection(asyncio.BufferedProtocol):
         self._longest_bytes = 0
         """The longest unsent buffer, whose memory stays until its last byte is sent."""
         self._memory = server.context.response_memory
+        self._clock = server.context.clock
         self.client_id = ""
         self._application: Application | None = None
         self.used_ms = 0
@@ -173,7 +174,7 @@ class Connection(asyncio.BufferedProtocol):
         self._start_requests()
 
     def _record_use(self) -> None:
-        self.used_ms = self._server.context.clock.monotonic_ms()
+        self.used_ms = self._clock.monotonic_ms()
 
     def pause_writing(self) -> None:
         self._writing_paused = True
@@ -354,21 +355,8 @@ class Connection(asyncio.BufferedProtocol):
 
     def _start_requests(self) -> None:
         """Start every request that may start in this turn, then send the responses."""
-        begun = 0
         try:
-            while not (self._closed or self._is_served_natively):
-                frame = self._received.peek()
-                self._has_awaited_elections &= frame is not None
-                if frame is None or not self._may_start(self._api_key(frame)):
-                    self._end_long_poll_before(frame)
-                    break
-                if not self._may_start_now(self._api_key(frame), begun):
-                    break
-                begun += 1
-                self._timer.measure(self._start, frame)
-                if self._is_deferred:
-                    break
-                self._charge.consume_frame()
+            begun = self._start_frames()
         except (receive_buffer.FrameError, WireError, NotAuthenticated) as error:
             is_valid = isinstance(error, NotAuthenticated)
             kind = "connection closed" if is_valid else "invalid request, connection closed"
@@ -384,12 +372,34 @@ class Connection(asyncio.BufferedProtocol):
             return
         if self._closed or self._is_served_natively:
             return
-        self._timer.measure(self._flush)
-        self._yield_memory(begun)
+        if self._out:
+            self._timer.measure(self._flush)
+        if begun:
+            self._yield_memory()
         if self._server.closing and not self._slots:
             self.close()
         else:
             self._prepare()
+
+    def _start_frames(self) -> int:
+        """Return the number of requests that were begun."""
+        begun = 0
+        while not (self._closed or self._is_served_natively):
+            if (frame := self._received.peek()) is None:
+                self._has_awaited_elections = False
+                break
+            api_key = self._api_key(frame)
+            if not self._may_start(api_key):
+                long_polls.end_before(api_key, self._slots)
+                break
+            if not self._may_start_now(api_key, begun):
+                break
+            begun += 1
+            self._timer.measure(self._start, frame, api_key)
+            if self._is_deferred:
+                break
+            self._charge.consume_frame()
+        return begun
 
     @property
     def _is_lent(self) -> bool:
@@ -434,10 +444,6 @@ class Connection(asyncio.BufferedProtocol):
         if self._session.expects_token:
             return ApiKey.SASL_AUTHENTICATE
         return receive_buffer.api_key(frame)
-
-    def _end_long_poll_before(self, frame: memoryview | None) -> None:
-        if frame is not None:
-            long_polls.end_before(self._api_key(frame), self._slots)
 
     def _may_start(self, api_key: int) -> bool:
         if self._writing_paused or self._server.closing or self._throttle.is_paused:
@@ -519,9 +525,9 @@ class Connection(asyncio.BufferedProtocol):
         self._send(error.reply)
         self._start_requests()
 
-    def _start(self, frame: memoryview) -> None:
+    def _start(self, frame: memoryview, api_key: int) -> None:
         # Check the session first, so that a request that is not allowed yet is never decoded.
-        handle = self._session.find_handler(self._api_key(frame))
+        handle = self._session.find_handler(api_key)
         decode = frames.decode_token if self._session.expects_token else self._decoder.decode
         if (decoded := decode(frame)) is None:
             self._is_deferred = True
@@ -792,10 +798,10 @@ class Connection(asyncio.BufferedProtocol):
             self._reading_paused = False
             self._transport.resume_reading()
 
-    def _yield_memory(self, begun: int) -> None:
-        """If memory is short, the frame after `begun` requests waits for its turn."""
+    def _yield_memory(self) -> None:
+        """If memory is short, the frame after the started requests waits for its turn."""
         budget = self._server.budget
-        if begun and (budget.has_waiters or budget.is_exceeded):
+        if budget.has_waiters or budget.is_exceeded:
             self._charge.trim()
 
     def _pause(self) -> None:

@@ -36,7 +36,8 @@ class RequestScheduler:
         """Whether one more request may start in this turn."""
         loop = asyncio.get_running_loop()
         now_s = loop.time()
-        self._starts_until_s = min(self._starts_until_s, now_s + TURN_S)
+        if self._starts_until_s == math.inf:
+            self._starts_until_s = now_s + TURN_S
         if now_s >= self._starts_until_s:
             self._remaining = 0
         if self._remaining <= 0:

@@ -59,16 +59,22 @@ _TRAFFIC: dict[int, Traffic] = {key: kind for kind, keys in _APIS.items() for ke
 class RequestTimer:
     """Charges time to the client and the kind of the connection's latest request."""
 
-    __slots__ = ("_account", "_load", "_now_s", "_throttle")
+    __slots__ = ("_account", "_load", "_named", "_now_s", "_throttle")
 
     def __init__(self, throttle: ConnectionThrottle) -> None:
         self._throttle = throttle
         self._load = loop_load.find()
         self._now_s = asyncio.get_running_loop().time
         self._account = Account(Traffic.CONNECTIONS)
+        self._named: object = None
+        """What `_account` was built from. Most requests are like the previous one."""
 
     def begin(self, call: Call, api_key: int) -> None:
         """Names the request that the running and the following measurements belong to."""
+        named = (api_key, call.client, call.client_id)
+        if named == self._named:
+            return
+        self._named = named
         traffic = _TRAFFIC.get(api_key, Traffic.ADMINISTRATION)
         if traffic is Traffic.CONNECTIONS:
             self._account = Account(traffic, address=call.client.host)
@@ -81,6 +87,7 @@ class RequestTimer:
         """Replaces the kind of traffic, if more is known than the request's API."""
         if traffic is not None:
             self._account = self._account._replace(traffic=traffic)
+            self._named = None
 
     def measure(self, function: Callable[..., T], *arguments: Any) -> T:
         """Calls `function`, and charges the elapsed time."""
