@@ -293,6 +293,7 @@ def test_the_report_knows_each_feature_and_tells_all_actions_apart() -> None:
         "processors": pairs.PROCESSORS,
         "proxy": pairs.PROXY,
         "registry": pairs.SCHEMAS,
+        "retired": pairs.RETIRED_FILES,
         "search": pairs.DASHBOARD,
         "tiering": pairs.TIERING,
         "validation": pairs.SCHEMA_CHECKS,

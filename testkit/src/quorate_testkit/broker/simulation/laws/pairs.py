@@ -29,6 +29,7 @@ GROUP_MEMBERS = "members of a consumer group"
 NATIVE = "the native data path"
 WRITE_CACHING = "write caching"
 SASL = "SASL"
+RETIRED_FILES = "retired files"
 FEATURES = (
     *(TRANSACTIONS, ERASURE, DELETED_TOPIC, BACKUPS, TIERING, MIRRORS, SCHEMAS, ACLS, QUOTAS),
     *(BALANCER, SHARE_GROUPS, PROXY, DASHBOARD, GROUP_MEMBERS, NATIVE, WRITE_CACHING, SASL),
@@ -37,6 +38,7 @@ FEATURES = (
 """The features that can exist in the simulator."""
 NOT_SIMULATED = {
     PROCESSORS: "a processor is a separate process, and a simulated broker starts none",
+    RETIRED_FILES: "they follow a lost disk or a fork, which other layers simulate",
     "TLS": "simulated sockets have no TLS",
 }
 """The other features of the product, each with the reason. They are in no pair."""
