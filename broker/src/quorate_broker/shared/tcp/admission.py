@@ -66,6 +66,11 @@ class Places(Generic[T]):
         is_modest = self.count(host) <= most // _MODEST_PARTS
         return add_reserve(most) if is_modest else most
 
+    def find_oldest(self) -> T:
+        """Returns the oldest connection of the address with the most."""
+        most = max(self._by_host.values(), key=len)
+        return next(iter(most))
+
     def choose_victim(self, host: str, is_stalled: Callable[[T], bool]) -> T | None:
         """Returns the connection that gives way to the one that was just added for `host`, if any.
 
@@ -73,9 +78,9 @@ class Places(Generic[T]):
         newest, which has cost the least work, if `host` has fewer. So each address can have an
         equal part of the places.
         """
-        most = max(self._by_host.values(), key=len)
-        if is_stalled(oldest := next(iter(most))):
+        if is_stalled(oldest := self.find_oldest()):
             return oldest
+        most = self._by_host[self._hosts[oldest]]
         return next(reversed(most)) if self.count(host) < len(most) else None
 
 

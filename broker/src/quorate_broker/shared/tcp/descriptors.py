@@ -15,7 +15,7 @@ import logging
 import os
 import resource
 import socket
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from quorate_broker.shared.tcp import client_sockets
@@ -28,6 +28,9 @@ FREED_PART = 1 / 4
 LOG_INTERVAL_S = 60
 ACCEPTS_PER_PASS = 32
 """Setting up a connection takes about 0.1 ms. The others wait in the kernel's backlog."""
+
+Hold = Callable[[socket.socket, str], bool]
+"""May take over an accepted socket from the given address, and then returns True."""
 
 
 def read_limit() -> int:
@@ -46,22 +49,25 @@ def count_wanted() -> int:
 
 
 def limit_sockets(
-    sockets: Iterable[socket.socket], is_for_clients: bool = True
+    sockets: Iterable[socket.socket], is_for_clients: bool = True, hold: Hold | None = None
 ) -> list[socket.socket]:
     """Replaces the sockets of one port with sockets that apply the limit."""
-    port = _Port(is_for_clients)
+    port = _Port(is_for_clients, hold)
     return [_LimitedSocket(each, port) for each in sockets]
 
 
-def limit_server(server: asyncio.Server, is_for_clients: bool = True) -> None:
+def limit_server(
+    server: asyncio.Server, is_for_clients: bool = True, hold: Hold | None = None
+) -> None:
     """Applies the limit to a server that was created with `start_serving=False`."""
     # asyncio has no public way to give a server several sockets. A simulated server has none.
     sockets = getattr(server, "_sockets", [])
-    sockets[:] = limit_sockets(sockets, is_for_clients)
+    sockets[:] = limit_sockets(sockets, is_for_clients, hold)
 
 
 class _Port:
-    def __init__(self, is_for_clients: bool) -> None:
+    def __init__(self, is_for_clients: bool, hold: Hold | None) -> None:
+        self.hold = hold
         self.is_for_clients = is_for_clients
         self._above: list[socket.socket] = []
         """The connections whose numbers are above the shared part."""
@@ -98,6 +104,13 @@ class _LimitedSocket(socket.socket):
 
     def accept(self) -> tuple[socket.socket, Any]:
         """asyncio calls this until it raises an error, and tries again in the next pass."""
+        hold = self._port.hold
+        while True:
+            connection, address = self._accept_next()
+            if hold is None or not hold(connection, address[0]):
+                return connection, address
+
+    def _accept_next(self) -> tuple[socket.socket, Any]:
         accepted = self._accepted
         self._accepted = 0
         if accepted == ACCEPTS_PER_PASS:

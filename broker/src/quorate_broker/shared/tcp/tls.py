@@ -129,6 +129,18 @@ class Endpoint:
         self._new: Newcomers[TlsConnection] = Newcomers()
         self._is_scheduled = False
 
+    @property
+    def _max_places(self) -> int:
+        return min(MAX_HANDSHAKES, _PLACES_PER_BEGUN * self.max_begun)
+
+    def has_place(self, host: str) -> bool:
+        """Whether a further socket should be served now. Half of the places stay free for the
+        sockets that are accepted, and have not reached `begin` yet."""
+        places = self._places
+        if len(places) <= places.find_limit(host, self._max_places // 2):
+            return True
+        return places.find_oldest().is_stalled()
+
     def begin(self, connection: TlsConnection, transport: asyncio.Transport) -> str | None:
         """Register a handshake in progress. Returns the reason for refusing it, or None."""
         if connection in self.handshakes:
@@ -138,9 +150,7 @@ class Endpoint:
         self._places.add(connection, host)
         if self._places.count(host) > MAX_HANDSHAKES_PER_IP:
             why = f"{MAX_HANDSHAKES_PER_IP} handshakes are in progress from this address"
-        elif self._places.is_overfull(
-            host, min(MAX_HANDSHAKES, _PLACES_PER_BEGUN * self.max_begun)
-        ):
+        elif self._places.is_overfull(host, self._max_places):
             why = f"{len(self._places) - 1} handshakes are in progress"
         else:
             return None
@@ -235,6 +245,9 @@ class TlsServer:
 
     def limit_handshakes(self, most: int) -> None:
         self._endpoint.max_begun = most
+
+    def has_place(self, host: str) -> bool:
+        return self._endpoint.has_place(host)
 
     @property
     def loaded(self) -> tuple[LoadedFile, ...]:

@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import gc
 import itertools
+import socket
 import ssl
 import weakref
 
@@ -270,3 +271,22 @@ async def test_a_closed_tls_connection_is_freed_without_a_garbage_collection(tmp
             await until(lambda: connection() is None)
     finally:
         gc.enable()
+
+
+async def test_more_clients_than_places_wait_for_their_handshakes(tmp_path) -> None:
+    authority = Authority(tmp_path)
+    own = authority.issue("server")
+    files = {"ssl_keystore_location": own.certificate, "ssl_keystore_key_location": own.key}
+    fields = {name: str(file) for name, file in files.items()}
+    context = ssl.create_default_context(cafile=authority.certificate)
+    context.check_hostname = False
+    limits = ConnectionLimits(max_handshakes=64, close_grace_ms=100)
+    async with serving(StubNode(), limits, protocol="SSL", **fields) as server:
+        sockets = [socket.create_connection(("127.0.0.1", server.port)) for _ in range(400)]
+        streams = await asyncio.gather(
+            *(asyncio.open_connection(sock=it, ssl=context, server_hostname="") for it in sockets)
+        )
+        await until(lambda: server.connections == len(sockets))
+        for _, writer in streams:
+            writer.transport.abort()
+        await until(lambda: not server.connections)

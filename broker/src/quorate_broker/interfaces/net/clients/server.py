@@ -9,6 +9,8 @@ Next: `connection`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import socket
 import sys
 from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any
@@ -26,6 +28,7 @@ from quorate_broker.interfaces.net.tls_ports import make_tls
 from quorate_broker.shared import native, pacing
 from quorate_broker.shared.pacing import Steps
 from quorate_broker.shared.tcp import admission, descriptors, listening, tls
+from quorate_broker.shared.tcp.waiting_room import WaitingRoom
 
 if TYPE_CHECKING:
     from quorate_broker.interfaces.kafka.broker_context import BrokerContext
@@ -117,11 +120,13 @@ class Server:
         self._listening: asyncio.Server | None = None
         self._sweeper: asyncio.TimerHandle | None = None
         self.tls: tls.TlsServer | None = None
+        self._room: WaitingRoom | None = None
         if listener.uses_tls:
             name = f"Listener {listener.name}"
             is_native = native.is_used(context.settings.native_enable)
             self.tls = make_tls(name, listener.tls_files, self.client_errors, is_native)
             self.tls.limit_handshakes(limits.max_handshakes)
+            self._room = WaitingRoom(self.tls.has_place, self._serve_socket, self._report_refusal)
 
     def limit(self, limits: ConnectionLimits) -> None:
         """Apply new limits. Open connections keep their maximum frame length."""
@@ -162,7 +167,7 @@ class Server:
             backlog=_BACKLOG,
             start_serving=False,
         )
-        descriptors.limit_server(self._listening)
+        descriptors.limit_server(self._listening, hold=self._room.hold if self._room else None)
         listening.queue_connections(self._listening, _BACKLOG)
         return self._listening
 
@@ -182,6 +187,20 @@ class Server:
         if self.tls is None:
             return Connection(self, delay_ms)
         return self.tls.accept(Connection(self), delay_ms / 1000)
+
+    def _serve_socket(self, waited: socket.socket) -> None:
+        async def connect() -> None:
+            if self.closing:
+                waited.close()
+                return
+            with contextlib.suppress(OSError):  # the client has left
+                await asyncio.get_running_loop().connect_accepted_socket(self._accept, waited)
+
+        if self.start_task(connect()) is None:
+            waited.close()
+
+    def _report_refusal(self, host: str, why: str) -> None:
+        self.client_errors.info(host, "connection refused", why)
 
     async def close(self) -> None:
         """Stop accepting, wait briefly for requests in progress, then close all connections."""
@@ -214,6 +233,8 @@ class Server:
             self._sweeper.cancel()
         if self._listening is not None:
             self._listening.close()
+        if self._room is not None:
+            self._room.close()
         if self.tls is not None:
             self.tls.close()
 
@@ -238,7 +259,7 @@ class Server:
 
     def _settle(self, connection: Connection, refusal: str | None) -> bool:
         if refusal is not None:
-            self.client_errors.info(connection.peer_host, "connection refused", refusal)
+            self._report_refusal(connection.peer_host, refusal)
             self._drop(connection)
         return refusal is None
 
