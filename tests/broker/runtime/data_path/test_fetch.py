@@ -9,6 +9,8 @@ import pytest
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import delete_records, fetch, metadata, produce
 from quorate_broker.interfaces.kafka.fetch import empty_batches, fetch_wait
+from quorate_broker.interfaces.net.clients.connection_loan import PARTITION_BYTES
+from quorate_broker.interfaces.net.clients.server import PLAIN_BYTES
 from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.clients.busy_clients import VERSION, BusyConsumer, BusyProducer
 from quorate_testkit.broker.clients.kafka_client import (
@@ -188,6 +190,18 @@ def test_a_consumer_of_a_log_that_is_not_lent_sees_the_next_record_at_once(tmp_p
         await consumer.become_lent()
         end = (await producer.produce()).base_offset + 1
         assert (await consumer.fetch()).high_watermark == end
+
+    run(tmp_path, test)
+
+
+def test_the_partitions_of_a_consumer_count_as_memory_of_its_connection(tmp_path):
+    async def test(broker, producer, consumer):
+        connections = broker.node.context.memory_uses.clients.connections
+        await fill(broker, producer)
+        await consumer.become_lent()
+        assert connections.used_bytes == len(connections) * PLAIN_BYTES + PARTITION_BYTES
+        await consumer.client.close()
+        await until(lambda: connections.used_bytes == PLAIN_BYTES)
 
     run(tmp_path, test)
 

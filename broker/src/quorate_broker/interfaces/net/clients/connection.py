@@ -417,6 +417,7 @@ class Connection(asyncio.BufferedProtocol):
             self._reading_paused = True
             self._has_awaited_elections = False
             self.release_buffer()
+            self._server.count_loan(self, self._loan.estimated_bytes)
         return self._is_lent
 
     def _forwarded(self, frame: bytes) -> None:

@@ -69,6 +69,8 @@ MAX_REQUEST_BYTES = 8 << 20
 """The data path hands a larger request back, and the way there and back copies it four times."""
 MAX_TOPICS = 1_024
 MAX_PARTITIONS = 4_096
+PARTITION_BYTES = 600
+"""What a consumer's loan keeps of each partition. 500 consumers of 100 partitions took 28 MiB."""
 
 Offsets = dict[tuple[int, int], int]
 """The fetch offset in a consumer's last request, by topic id and partition index. The id is an
@@ -219,6 +221,11 @@ class ConnectionLoan:
             was_lent_producer = answered is not None and self._api_key == ApiKey.PRODUCE
             self._is_due |= was_lent_producer and self._may_lend_quiet()
         return False
+
+    @property
+    def estimated_bytes(self) -> int:
+        """The memory of the consumer's partitions, which stays between two loans."""
+        return len(self._offsets) * PARTITION_BYTES
 
     def forget_client(self) -> None:
         """Lend only after the next request, because a renewed token may name other groups."""

@@ -71,6 +71,11 @@ class Roster(Generic[ConnectionT]):
         self._places.add(connection, connection.peer_host)
         self.used_bytes += size
 
+    def resize(self, connection: ConnectionT, size: int) -> None:
+        if connection in self._sizes:
+            self.used_bytes += size - self._sizes[connection]
+            self._sizes[connection] = size
+
     def discard(self, connection: ConnectionT) -> None:
         self.used_bytes -= self._sizes.pop(connection, 0)
         self._places.discard(connection)

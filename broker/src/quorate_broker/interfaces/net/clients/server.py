@@ -257,6 +257,10 @@ class Server:
         why = self._check_address(connection) or self._make_room(connection, is_named=True)
         return self._settle(connection, why)
 
+    def count_loan(self, connection: Connection, loan_bytes: int) -> None:
+        """Count what a connection keeps for its loans, which leaves room for fewer new ones."""
+        self.memory.connections.resize(connection, connection.estimated_bytes + loan_bytes)
+
     def _settle(self, connection: Connection, refusal: str | None) -> bool:
         if refusal is not None:
             self._report_refusal(connection.peer_host, refusal)
