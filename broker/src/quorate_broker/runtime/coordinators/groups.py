@@ -98,7 +98,10 @@ class GroupCoordinators:
         if not isinstance(command, OffsetFetch):
             replying = host.submit(command)
             del command  # a long subscription must not stay while its reply waits
-            return await replying
+            try:
+                return await replying
+            finally:
+                del replying  # its error refers to this frame, which would be a cycle
         # Before the coordinator answers an OffsetFetch, a majority of the replicas must confirm
         # that it is still the leader. A deposed coordinator could return a stale offset, which the
         # consumer would then commit again.

@@ -7,8 +7,8 @@ responds with NOT_COORDINATOR, and the client repeats FindCoordinator. The coord
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
-from typing import Any, TypeVar
+from collections.abc import Awaitable
+from typing import TypeVar
 
 from quorate_broker.core.groups.commands import GroupCommand
 from quorate_broker.core.security.principal import Operation, ResourceType
@@ -60,7 +60,7 @@ async def coordinate_allowed(
 
 def coordinate_member(
     context: Context, call: Call, group_id: str, command: GroupCommand[R]
-) -> Coroutine[Any, Any, R]:
+) -> Awaitable[R]:
     """Like `coordinate`, for requests of members, which need the Read permission on the group.
 
     Nothing keeps the command while the reply waits. A crowd of long subscriptions would otherwise
