@@ -99,7 +99,9 @@ def test_an_offset_moves_all_ports(start: Any) -> None:
             pass
 
 
-def test_each_run_starts_new_logs_and_keeps_the_previous_ones(start: Any) -> None:
+def test_each_run_starts_new_logs_and_keeps_the_previous_ones(
+    start: Any, eventually: Eventually
+) -> None:
     first = start(nodes=1)
     first.wait_ready()
     first.stop(signal.SIGTERM)
@@ -108,6 +110,7 @@ def test_each_run_starts_new_logs_and_keeps_the_previous_ones(start: Any) -> Non
     second = start(nodes=1)
     second.wait_ready()
     assert log.with_name("log.1").read_text() == before
+    eventually(lambda: " serves clients\n" in log.read_text())
     assert log.read_text().count(" serves clients\n") == 1
     assert before not in log.read_text()
 

@@ -1,12 +1,12 @@
 """Sockets wait for a place among the handshakes, and their addresses take turns."""
 
-import asyncio
 from unittest import mock
 
 import pytest
 
 from quorate_broker.shared.tcp import waiting_room
 from quorate_broker.shared.tcp.admission import OVERDUE_S
+from quorate_testkit.broker.fakes import virtual_time
 
 pytestmark = pytest.mark.virtual_time
 
@@ -34,7 +34,7 @@ async def test_a_socket_waits_only_behind_those_of_its_own_address() -> None:
     shop = port.connect("shop")
     port.places = 3
     assert not port.room.hold(mock.Mock(), "other")
-    await asyncio.sleep(1)
+    await virtual_time.advance(1)
     assert port.served == [crowd[0], shop, crowd[1]]
     port.room.close()
     assert [it.close.called for it in crowd] == [False] * 2 + [True] * 98
@@ -46,7 +46,7 @@ async def test_the_largest_address_gives_way_in_a_full_room(monkeypatch) -> None
     crowd = [port.connect("crowd") for _ in range(4)]
     shop = port.connect("shop")
     assert [it.close.called for it in (*crowd, shop)] == [False, False, True, True, False]
-    await asyncio.sleep(OVERDUE_S + 1)
+    await virtual_time.advance(OVERDUE_S + 1)
     assert not port.connect("crowd").close.called
     assert crowd[0].close.called, "its client has probably given up"
     assert port.refused == ["crowd"] * 3
