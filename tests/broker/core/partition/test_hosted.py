@@ -604,14 +604,23 @@ async def test_a_replica_applies_a_backlog_in_many_turns_and_in_whole_batches() 
 
 
 async def test_a_large_state_is_restored_in_many_turns_and_a_newer_one_follows_it() -> None:
+    # Far more steps than the harness has turns, however fast the machine is.
+    work = (None for _ in range(10_000 * pacing.STEP_ITEMS))
+
+    class Large(Image):
+        def restore_in_steps(self, content: bytes) -> pacing.Steps[None]:
+            yield from work
+            yield from super().restore_in_steps(content)
+
     async with running() as harness:
         partition, host = await with_records(harness, b"a")
-        await put_state(harness, partition, b"A," * 100 * pacing.STEP_ITEMS)
-        image = Image()
+        await put_state(harness, partition, b"A")
+        image = Large()
         again = Host(partition, lambda: image, ErrorCode.NOT_COORDINATOR, harness.clock)
         host.submit(b"b")
         await harness.flush()
         await put_state(harness, partition, b"A,B")
         assert image.restored == 0
+        work.close()
         await until(lambda: again.machine is not None)
         assert (image.seen, image.restored, harness.failures) == ([b"A", b"B"], 2, [])
