@@ -412,6 +412,43 @@ def test_after_a_restart_of_all_the_gate_also_waits_for_the_elections_of_others(
 
 
 @pytest.mark.usefixtures("counts")
+@pytest.mark.parametrize("gap_ms", [0, 30, 300])
+def test_after_a_restart_of_all_the_metadata_needs_no_election_timeout(gap_ms):
+    def story(brokers):
+        first, second, _ = brokers.machines
+        timeout_ms = first.parts.settings.raft_election_timeout_ms
+        for machine in brokers.machines:
+            machine.kill()
+        brokers._pass(10_000)
+        brokers.start(first)
+        brokers._pass(gap_ms * 1_000)
+        brokers.start(second)
+
+        def is_led():
+            return all(one.parts and one.parts.controller.caught_up for one in (first, second))
+
+        brokers._until(is_led, timeout_ms * 1_000 // 2, "the brokers wait for a timeout")
+
+    Brokers(3, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_a_restarted_follower_of_the_metadata_leaves_its_leader_in_place():
+    def story(brokers):
+        groups = {one: one.parts.controller.partition for one in brokers.machines}
+        leader = next(group for group in groups.values() if group.is_leader)
+        term = leader.state.term
+        for machine in [one for one in groups if groups[one] is not leader]:
+            machine.kill()
+            brokers._pass(10_000)
+            brokers.start(machine)
+            brokers.wait(3)
+            assert (leader.is_leader, leader.state.term) == (True, term)
+
+    Brokers(3, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
 def test_only_a_broker_that_leads_lets_clients_connect_before_it_serves(monkeypatch):
     bound = set()
 

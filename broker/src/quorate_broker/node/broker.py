@@ -94,6 +94,8 @@ class Broker:
                 features.balancing.balancer,
             )
         )
+        if broker._alive_brokers() != [resources.peers.me.node_id]:
+            broker._hasten_first_election()
         return broker
 
     def __init__(
@@ -113,6 +115,8 @@ class Broker:
         self._clock = clock = resources.clock
         self._peers = peers = resources.peers
         self._view = resources.view
+        self._first_term = metadata.partition.state.term
+        """The term of the metadata group when this broker started."""
         self._members: tuple[Member, ...] = ()
         self._credentials: tuple[Credentials, int] | None = None
         """The credentials in the metadata that was applied last, with their version."""
@@ -487,9 +491,19 @@ class Broker:
             self._view.refresh_soon()
 
     def connected(self) -> None:
-        """Send this broker's complete status message (gossip) when a connection to another broker
-        has opened."""
+        """Handle a new connection to another broker."""
         self._gossip.send_all()
+        self._hasten_first_election()
+
+    def _hasten_first_election(self) -> None:
+        """Ask for pre-votes now if this broker has seen no metadata election since its restart.
+
+        After a restart of all brokers, they would otherwise wait for a leader that does not exist.
+        If one does exist, the pre-vote fails and disturbs nobody.
+        """
+        metadata = self.parts.controller.partition
+        if 0 < metadata.state.term == self._first_term:
+            metadata.start_timer(is_preferred=True)
 
     def _wake_groups_led_by(self, node_ids: set[int]) -> None:
         for node_id in sorted(node_ids):
