@@ -9,9 +9,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -30,9 +30,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 # The operator's pod spec requests the token explicitly.
 automountServiceAccountToken: false
 
@@ -45,9 +45,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 rules:
   # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
   # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
@@ -170,9 +170,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -191,9 +191,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 rules:
   # The first replica creates the Lease. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [coordination.k8s.io]
@@ -214,9 +214,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -234,9 +234,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 spec:
   selector:
     app.kubernetes.io/name: quorate-operator
@@ -255,9 +255,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 spec:
   replicas: 2
   progressDeadlineSeconds: 120
@@ -284,12 +284,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: "quorate-operator:0.6.0"
+          image: "quorate-operator:0.7.0"
           imagePullPolicy: IfNotPresent
           env:
             - {name: QUORATE_OPERATOR_NAMESPACES, value: ""}
             - {name: QUORATE_OPERATOR_BROKER_REPOSITORY, value: "quorate-broker"}
-            - {name: QUORATE_OPERATOR_BROKER_TAG, value: "0.6.0"}
+            - {name: QUORATE_OPERATOR_BROKER_TAG, value: "0.7.0"}
             - {name: QUORATE_OPERATOR_DEFAULT_REQUESTS, value: "{\"broker\":{\"cpu\":\"200m\",\"memory\":\"256Mi\"},\"flanking\":{\"cpu\":\"50m\",\"memory\":\"128Mi\"}}"}
             - {name: QUORATE_OPERATOR_LOG_LEVEL, value: "info"}
             - {name: QUORATE_OPERATOR_ROLLOUTS, value: "1"}

@@ -6,7 +6,7 @@ metadata:
   name: everything # at most 40 characters: names of pods and services are made from it
 spec:
   # Tag of the brokers' image. Default: the operator's version when the cluster is created.
-  # version: 0.6.0
+  # version: 0.7.0
 
   # Maximum feature level of the cluster metadata. Default: the highest that all brokers support.
   # Set it to the value of status.metadataVersion before an upgrade to keep a rollback possible.
@@ -15,7 +15,7 @@ spec:
   # Image of the brokers, if it is not the operator's default.
   image:
     # repository: registry.example.com/quorate-broker
-    # tag: 0.6.0 # takes precedence over version
+    # tag: 0.7.0 # takes precedence over version
     pullPolicy: IfNotPresent
     # pullSecrets: [registry]
 

@@ -9,7 +9,7 @@ kind: Kustomization
 resources:
   - ../../deploy
 images:
-  - {name: quorate-operator, newName: registry.example.com/quorate-operator, newTag: 0.6.0}
+  - {name: quorate-operator, newName: registry.example.com/quorate-operator, newTag: 0.7.0}
 patches:
   # The image of brokers is a setting of the operator, so `images` does not reach it. Merged by name: a second
   # entry of the same name would be dropped by `kubectl apply`.
@@ -24,4 +24,4 @@ patches:
               - name: operator
                 env:
                   - {name: QUORATE_OPERATOR_BROKER_REPOSITORY, value: registry.example.com/quorate-broker}
-                  - {name: QUORATE_OPERATOR_BROKER_TAG, value: 0.6.0}
+                  - {name: QUORATE_OPERATOR_BROKER_TAG, value: 0.7.0}

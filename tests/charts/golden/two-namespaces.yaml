@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -52,9 +52,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 # The operator's pod spec requests the token explicitly.
 automountServiceAccountToken: false
 
@@ -69,9 +69,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 rules:
   # A node's zone is the rack of its brokers. The operator lists all nodes to detect a lost node.
   - apiGroups: [""]
@@ -90,9 +90,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -111,9 +111,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 rules:
   # The first replica creates the Lease. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [coordination.k8s.io]
@@ -134,9 +134,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 rules:
   # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
   # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
@@ -265,9 +265,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 rules:
   # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
   # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
@@ -396,9 +396,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 rules:
   # Secrets hold the certificates of clusters and the credentials of users. The operator watches them, so that a
   # changed password takes effect immediately. It deletes a user's old Secret when the Secret's name changes.
@@ -420,9 +420,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -439,9 +439,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -458,9 +458,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -477,9 +477,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -500,9 +500,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 spec:
   selector:
     app.kubernetes.io/name: quorate-operator
@@ -521,9 +521,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.6.0
+    helm.sh/chart: quorate-operator-0.7.0
 spec:
   replicas: 1
   progressDeadlineSeconds: 120
@@ -620,8 +620,8 @@ metadata:
     app.kubernetes.io/instance: quorate-operator
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: quorate-operator-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: quorate-operator-0.7.0
     release: prometheus
 spec:
   selector:
