@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import math
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -25,6 +26,12 @@ from quorate_testkit.broker.harnesses.partition_harness import ALONE, OTHER, THI
 from quorate_testkit.waiting import until
 
 PRODUCER = ProducerIdAndEpoch(7, 3)
+
+
+@pytest.fixture(autouse=True)
+def unlimited_loads(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a slow machine, a load would wait for a timer, and so outlast the harness's turns."""
+    monkeypatch.setattr(hosted, "_LOADS", pacing.Burst(math.inf))
 
 
 class Tally:
