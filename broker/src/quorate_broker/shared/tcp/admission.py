@@ -36,6 +36,8 @@ class Places(Generic[T]):
         self._hosts: dict[T, str] = {}
         self._by_host: dict[str, dict[T, None]] = {}
         """The connections of each address, the oldest first."""
+        self._oldest: T | None = None
+        """The result of `find_oldest`, until the next change."""
 
     def __len__(self) -> int:
         return len(self._hosts)
@@ -50,9 +52,11 @@ class Places(Generic[T]):
         assert connection not in self._hosts
         self._hosts[connection] = host
         self._by_host.setdefault(host, {})[connection] = None
+        self._oldest = None
 
     def discard(self, connection: T) -> None:
         if (host := self._hosts.pop(connection, None)) is not None:
+            self._oldest = None
             del self._by_host[host][connection]
             if not self._by_host[host]:
                 del self._by_host[host]
@@ -67,9 +71,15 @@ class Places(Generic[T]):
         return add_reserve(most) if is_modest else most
 
     def find_oldest(self) -> T:
-        """Returns the oldest connection of the address with the most."""
-        most = max(self._by_host.values(), key=len)
-        return next(iter(most))
+        """Returns the oldest connection of the address with the most.
+
+        Only the first call after a change visits all addresses, because a full port asks once for
+        each address that waits.
+        """
+        if self._oldest is None:
+            most = max(self._by_host.values(), key=len)
+            self._oldest = next(iter(most))
+        return self._oldest
 
     def choose_victim(self, host: str, is_stalled: Callable[[T], bool]) -> T | None:
         """Returns the connection that gives way to the one that was just added for `host`, if any.
