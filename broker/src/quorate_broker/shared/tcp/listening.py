@@ -15,6 +15,8 @@ from collections.abc import Sequence
 from quorate_broker.shared.tcp import descriptors
 
 ALL_ADDRESSES = ("0.0.0.0", "::")
+CLIENT_BACKLOG = 4096
+"""The connections that wait to be accepted on a Kafka port. Linux allows this many by default."""
 
 
 def hosts(host: str) -> Sequence[str]:

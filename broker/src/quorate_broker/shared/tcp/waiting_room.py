@@ -11,13 +11,16 @@ import asyncio
 import socket
 from collections.abc import Callable
 
+from quorate_broker.shared.tcp import listening
 from quorate_broker.shared.tcp.admission import OVERDUE_S, Newcomers, Places
 
-MAX_WAITING = 4096
+MAX_WAITING = listening.CLIENT_BACKLOG
 """As many as the kernel's backlog holds. Each also costs the kernel a few kilobytes."""
 CALL_S = 0.02
+"""How often the room looks for free places while sockets wait. It has to ask, because nothing
+tells it when a handshake ends or stalls."""
 CALLED_AT_ONCE = 32
-"""That allows 1,600 handshakes a second, which is more than one core completes."""
+"""With `CALL_S`, that allows 1,600 handshakes a second, which is more than one core completes."""
 
 
 class WaitingRoom:

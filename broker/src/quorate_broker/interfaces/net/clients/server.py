@@ -34,9 +34,9 @@ if TYPE_CHECKING:
     from quorate_broker.interfaces.kafka.broker_context import BrokerContext
     from quorate_broker.shared import config
 
-_BACKLOG = 4096
-"""The connections that wait to be accepted. Linux allows this many by default."""
 _ANSWERS_PER_TURN = 256
+"""One write can end the long polls of thousands of consumers. Building all their responses in one
+turn of the event loop would delay the heartbeats between brokers."""
 _TRIAL_PARTS = 16
 """A full server takes this part more connections on trial, until they have named their client."""
 PLAIN_BYTES = 16 << 10
@@ -164,11 +164,11 @@ class Server:
             self._accept,
             listening.hosts(self.listener.host),
             self.listener.port,
-            backlog=_BACKLOG,
+            backlog=listening.CLIENT_BACKLOG,
             start_serving=False,
         )
         descriptors.limit_server(self._listening, hold=self._room.hold if self._room else None)
-        listening.queue_connections(self._listening, _BACKLOG)
+        listening.queue_connections(self._listening, listening.CLIENT_BACKLOG)
         return self._listening
 
     async def open(self) -> None:
