@@ -12,6 +12,7 @@ import pydantic
 import pytest
 
 from quorate_broker.core.metadata.next_steps import Remedy
+from quorate_broker.interfaces.admin.brokers.brokers import MAX_LINGER_MS
 from quorate_broker.interfaces.admin.findings import steps
 from quorate_broker.shared.config import Settings
 from quorate_operator.facts import Member
@@ -19,7 +20,7 @@ from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.findings import Finding
 from quorate_operator.names import APPROVED_ANNOTATION, DRAINED_ANNOTATION
 from quorate_operator.plan.condition_inputs import ExecutionResult
-from quorate_operator.plan.membership import pools, scaling, size
+from quorate_operator.plan.membership import departures, pools, scaling, size
 from quorate_operator.plan.status.status import build_status
 from quorate_operator.plan.volumes import growth
 from quorate_testkit.operator.fake_admin import survey
@@ -145,6 +146,11 @@ async def test_a_move_shows_its_phases_and_keeps_the_old_address_for_six_minutes
     assert stalled(world)["status"] == "False"
     await world.rest()
     assert phases == ["Joining", "CheckingRoom", "MovingData", "KeepingAddresses", "Releasing"]
+
+
+def test_addresses_are_kept_at_most_as_long_as_the_brokers_accept():
+    """The operator cannot import this limit, because it is installed without the broker."""
+    assert departures.MAX_KEEP_S * 1000 == MAX_LINGER_MS
 
 
 @simulated(replicas=1, keep_addresses="1h")

@@ -27,7 +27,7 @@ from quorate_operator.plan.membership import advice, size
 from quorate_operator.plan.volumes import growth, volumes
 
 MAX_KEEP_S: Final = 7 * 86_400
-"""The longest time that the brokers accept."""
+"""The longest time that the brokers accept: `MAX_LINGER_MS` of their Admin API."""
 
 
 def count_keep_s(context: ReconcileContext) -> int:
