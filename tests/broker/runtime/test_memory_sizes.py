@@ -25,7 +25,7 @@ NATIVE_PRODUCER_BYTES = 120
 
 
 def measure(add: Callable[[int], object]) -> int:
-    """Returns the memory that `COUNT` calls have kept."""
+    """Calls `add` with each number below `COUNT`, and returns the bytes that stay allocated."""
     tracemalloc.start()
     try:
         for number in range(COUNT):

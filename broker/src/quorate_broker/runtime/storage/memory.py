@@ -3,8 +3,9 @@
 Each kind may take a share of what the limit leaves beyond `BASE_BYTES`. The shares add up to more
 than that, because they are seldom all in use. So `memory_watch` measures the whole process, and
 gives traffic, native buffers and the log cache only their parts of what the rest has left. For
-connections, groups and producers, only a part of the share is certain. These parts, the other
-shares and the least sizes of the buffers fit into a limit of 256 MiB together.
+connections, groups and producers, only a part of the share is certain. The shares do not
+guarantee that the process stays within the limit: with TLS on the native data path, a series of
+large crowds has exceeded a limit of 256 MiB. `docs/reference/sizing.md` has the measurements.
 """
 
 from __future__ import annotations
@@ -33,6 +34,8 @@ _OBJECT_DIVISOR = 32
 _CACHE_DIVISOR = 8
 _KEY_MAP_DIVISOR = 4
 _REGISTRY_DIVISOR = 4
+"""Twice the share of a cache. The registry cannot evict schemas, so it refuses new ones when its
+share is full."""
 _DOWNLOAD_BYTES = 64 << 20
 """The share of one download. A backup may come from a broker that wrote full-size objects."""
 _TRAFFIC_DIVISOR = 4
@@ -55,8 +58,9 @@ USABLE_SHARE = 0.85
 _TRAFFIC_SHARE = 0.75
 """Buffers shrink to their least sizes as the rest of the process approaches this share."""
 _STATE_SHARE = 0.6
-"""Clients' state stops growing here. With 256 MiB, that leaves room for the least sizes of the
-buffers, and for one request and one response of 20 MB, which may exceed their budgets."""
+"""Once the process, without requests and responses, takes this share of the limit, connections,
+groups and producers get no more than the certain parts of their shares. The rest is meant for
+buffers, and for one large request and one large response, which may exceed their budgets."""
 _DEFAULTS = Settings()
 
 
