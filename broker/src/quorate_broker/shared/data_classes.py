@@ -2,7 +2,8 @@
 
 The standard decorator compiles up to six methods for each class while its module is imported. A
 broker has hundreds of such classes, so that would take a third of its start, although most of the
-methods are never called. Most classes also collect their fields only at their first use.
+methods are never called. `_Uncompiled` therefore takes the place of each method. A class with slots
+and without inherited fields also postpones the creation of its `Field` objects: see `_add_slots`.
 
 The classes are ordinary dataclasses for `field`, `fields`, `replace` and msgspec. A standard frozen
 dataclass cannot inherit from them, and `ClassVar`, `InitVar` and `KW_ONLY` are not supported.
@@ -37,13 +38,13 @@ def dataclass(  # noqa: PLR0913 - the options of the standard decorator
     slots: bool = False,
     weakref_slot: bool = False,
 ) -> Callable[[type[T]], type[T]]:
-    """Declares a dataclass. A method that the class defines itself is kept."""
+    """Declares a dataclass. A method that the class defines itself is not replaced."""
     collect_fields = functools.partial(
         dataclasses.dataclass, init=False, repr=False, eq=False, kw_only=kw_only
     )
 
     def decorate(cls: type[T]) -> type[T]:
-        cls.__doc__ = cls.__doc__ or cls.__name__  # the standard text is slow to derive
+        cls.__doc__ = cls.__doc__ or cls.__name__  # `dataclasses` would slowly derive a signature
         if slots and not (weakref_slot or dataclasses.is_dataclass(cls)):
             made = _add_slots(cls, collect_fields)
         else:
@@ -66,7 +67,11 @@ def dataclass(  # noqa: PLR0913 - the options of the standard decorator
 
 
 def _add_slots(cls: type[T], collect_fields: Callable[[type], type]) -> type[T]:
-    """Returns a copy of a class that inherits no fields, with a slot for each annotation."""
+    """Returns a copy of `cls` with a slot for each annotation. `cls` must not inherit fields.
+
+    Python cannot add slots to an existing class. The copy calls `collect_fields` only when one of
+    the attributes in `_ABOUT_FIELDS` is first read.
+    """
     annotations = vars(cls).get("__annotations__", {})
     body = {name: value for name, value in vars(cls).items() if name not in _NOT_WITH_SLOTS}
     declared = {name: body.pop(name) for name in annotations if name in body}
@@ -75,7 +80,11 @@ def _add_slots(cls: type[T], collect_fields: Callable[[type], type]) -> type[T]:
     made: type[T] = metaclass(cls.__name__, cls.__bases__, body)
 
     def collect() -> None:
-        """Lets the standard decorator work on a class of its own, so that threads may race."""
+        """Collects the fields on a temporary class, and copies the results to `made`.
+
+        The standard decorator changes the class that it is given. With a temporary class for each
+        call, two threads can run this function at the same time without a lock.
+        """
         about = {"__annotations__": annotations, "__module__": made.__module__, "__doc__": "-"}
         collected = collect_fields(type(made.__name__, (), declared | about))
         assert len(dataclasses.fields(collected)) == len(annotations), f"{made} has a pseudo-field"
@@ -88,7 +97,7 @@ def _add_slots(cls: type[T], collect_fields: Callable[[type], type]) -> type[T]:
 
 
 class _Uncollected:
-    """Stands in for one of `_ABOUT_FIELDS`. Its first lookup replaces all of them."""
+    """A placeholder for an attribute in `_ABOUT_FIELDS`. Reading it sets all those attributes."""
 
     __slots__ = ("_collect", "_name")
 
@@ -102,7 +111,7 @@ class _Uncollected:
 
 
 class _Uncompiled:
-    """Stands in for a method, and replaces itself at its first lookup."""
+    """A placeholder for a method. Reading it compiles the method, which then replaces it."""
 
     __slots__ = ("_cls", "_compile")
 
@@ -205,7 +214,10 @@ def _refuse(self: object, name: str, _value: object = None) -> NoReturn:
 
 
 def _restore(self: object, state: Namespace | tuple[Namespace | None, Namespace]) -> None:
-    """Fills a frozen instance for `copy` and `pickle`. The state of slots comes in a pair."""
+    """The `__setstate__` of frozen classes, with which `copy` and `pickle` fill a new instance.
+
+    If the class has slots, `state` is a pair: the `__dict__` or None, and the values of the slots.
+    """
     for values in state if isinstance(state, tuple) else (state,):
         for name, value in (values or {}).items():
             object.__setattr__(self, name, value)
