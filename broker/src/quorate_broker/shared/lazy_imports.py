@@ -2,6 +2,10 @@
 
 A broker imports only the features that are used, which saves memory and time at each start. Such an
 import takes up to half a second, which is too long for one pass of the event loop.
+
+An import can fail at any time: no file descriptor is free, or an upgrade is replacing the installed
+files. That must not stop the broker. A request fails with `LoadError`, and a background task waits
+with `retry`.
 """
 
 from __future__ import annotations
@@ -9,18 +13,27 @@ from __future__ import annotations
 import asyncio
 import functools
 import importlib
+import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from quorate_broker.shared import waiting
 from quorate_broker.shared.long_passes import MeteredLoop
 
+log = logging.getLogger("quorate_broker.lazy_imports")
+
 T = TypeVar("T")
+RETRY_S = 1.0
 
 _importing = threading.Lock()
 """Threads that import the same cyclic package at once may see half of a module."""
 _imported: set[str] = set()
 """`sys.modules` would also list the modules that a thread is still importing."""
+
+
+class LoadError(Exception):
+    """Modules could not be imported. A later attempt may succeed."""
 
 
 def is_prepared(*modules: str) -> bool:
@@ -32,7 +45,10 @@ def is_prepared(*modules: str) -> bool:
 
 
 async def prepare(*modules: str) -> None:
-    """Makes later `import` statements for these modules of the broker's package fast."""
+    """Makes later `import` statements for these modules of the broker's package fast.
+
+    Raises LoadError.
+    """
     for module in modules:
         if not is_prepared(module):
             async with _find_queue(asyncio.get_running_loop()):
@@ -52,13 +68,34 @@ async def _import(module: str) -> None:
 
 
 async def call(load: Callable[[], T]) -> T:
-    """Runs a function that imports modules and builds objects. It must not use the event loop."""
+    """Runs a function that imports modules and builds objects. It must not use the event loop.
+
+    Raises LoadError.
+    """
 
     def load_alone() -> T:
         with _importing:
-            return load()
+            try:
+                return load()
+            except Exception as error:  # modules of two versions can fail in any way
+                importlib.invalidate_caches()  # Python would remember a missing folder
+                raise LoadError(f"{type(error).__name__}: {error}") from error
 
     return await asyncio.to_thread(load_alone) if _is_own_loop() else load()
+
+
+async def retry(what: str, load: Callable[[], Awaitable[T]]) -> T:
+    """Repeats `load` until its imports succeed. Logs an error only if it differs from the last."""
+    last = ""
+
+    def report(error: Exception) -> None:
+        nonlocal last
+        if str(error) != last:
+            advice = "If Quorate was upgraded, restart the broker"
+            log.warning("Cannot load %s yet, and will try again: %s. %s", what, error, advice)
+        last = str(error)
+
+    return await waiting.retry(load, (LoadError, ImportError, OSError), RETRY_S, report)
 
 
 def _is_own_loop() -> bool:

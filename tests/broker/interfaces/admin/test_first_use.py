@@ -11,6 +11,7 @@ from starlette.routing import Route
 
 from quorate_broker.cli.dev import free_ports
 from quorate_broker.interfaces.web import first_use
+from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.tcp import listening
 
 HOST = "127.0.0.1"
@@ -66,7 +67,7 @@ async def test_the_first_clients_share_one_app(port):
 
 
 async def test_a_failed_import_is_repeated_while_the_client_waits(port, monkeypatch, caplog):
-    monkeypatch.setattr(first_use, "RETRY_S", 0)
+    monkeypatch.setattr(lazy_imports, "RETRY_S", 0)
     loader = Loader(OSError(errno.EMFILE, "Too many open files"))
     async with first_use.serving(loader.load, HOST, port):
         assert await get(port) == "here"

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 RunNode = Callable[[plan.Node, "Startup"], int]
 """Runs a node until it stops, and returns its exit code."""
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class ForkedNode:
@@ -90,12 +91,19 @@ def import_once(brokers: int) -> None:
 
 def start_brokers(nodes: Sequence[plan.Node], run_node: RunNode) -> dict[int, ForkedNode]:
     """Returns the copies by node id, or none if `dev` has to start new interpreters. No event loop
-    may be running."""
+    may be running. Call `unblock_signals` as soon as `STOP_SIGNALS` have their handlers."""
     brokers = [node for node in nodes if node.is_broker] if _is_possible() else []
     return {node.node_id: _fork(node, run_node) for node in brokers}
 
 
+def unblock_signals() -> None:
+    """Delivers the stop signals that have arrived since the first fork."""
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
+
+
 def _fork(node: plan.Node, run_node: RunNode) -> ForkedNode:
+    # Python ignores a KeyboardInterrupt in the hooks that run at a fork, so Ctrl-C would be lost.
+    signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     die_with_dev = portability.die_with(os.getpid())
     reading, writing = os.pipe()
     with node.log_file.open("ab") as log:
@@ -112,9 +120,12 @@ def _run_copy(node: plan.Node, run_node: RunNode, log: int, pipe: int) -> NoRetu
     try:
         os.setsid()
         _keep_only(log, pipe)
+        unblock_signals()
         code = run_node(node, _Announcer(pipe))
     except SystemExit as end:
         code = end.code if isinstance(end.code, int) else 1
+    except KeyboardInterrupt:  # Ctrl-C arrived before the copy had left the terminal's session
+        code = 128 + signal.SIGINT
     except BaseException:  # noqa: BLE001 - as the interpreter would
         traceback.print_exc()
     finally:

@@ -24,7 +24,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import TextIO
 
-from quorate_broker.cli.dev import plan
+from quorate_broker.cli.dev import forking, plan
 from quorate_broker.cli.dev.forking import ForkedNode
 from quorate_broker.features.processors import options as processor_options
 from quorate_broker.interfaces.admin.flanking import processor_status as status
@@ -72,9 +72,10 @@ class Supervisor:
     async def run(self) -> int:
         """Run until a signal, or until no node is running; returns the exit code of `dev`."""
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        for number in forking.STOP_SIGNALS:
             if signal.getsignal(number) is not signal.SIG_IGN:  # keep ignoring SIGHUP under nohup
                 loop.add_signal_handler(number, self._stop.set)
+        forking.unblock_signals()
         try:
             async with asyncio.TaskGroup() as group:
                 for node in self._nodes:

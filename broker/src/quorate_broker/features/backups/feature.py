@@ -120,7 +120,7 @@ class BackupFeature(Feature):
         return self._restorer
 
     async def _serve(self, body: bytes) -> bytes:
-        await lazy_imports.prepare("features.backups.service.service")
+        await _import_service()
         return await self.load().serve(body)
 
     def _serve_restore(self, body: bytes) -> Answer:
@@ -139,5 +139,9 @@ class BackupFeature(Feature):
     async def _restore_topics(self) -> None:
         while True:
             await self.broker.parts.controller.changes.until(lambda: self.unrestored)
-            await lazy_imports.prepare("features.backups.service.service")
+            await lazy_imports.retry("the restore of topics", _import_service)
             await self.load().topic_builder.run()
+
+
+async def _import_service() -> None:
+    await lazy_imports.prepare("features.backups.service.service")

@@ -99,4 +99,5 @@ class MirrorFeature(Feature):
 
     async def _run(self) -> None:
         await self._needed.wait()
-        await (await self._load()).run()
+        service = await lazy_imports.retry("the mirrors", self._load)
+        await service.run()

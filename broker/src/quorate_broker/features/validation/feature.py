@@ -95,7 +95,7 @@ class ValidationFeature(Feature):
     async def _run(self) -> None:
         """A check belongs to no request, because later batches of its partition wait for it."""
         arrived = await self._arrived.get()
-        self.service = await self._load()
+        self.service = await lazy_imports.retry("the schema checks", self._load)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.service.run())
             while True:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import TYPE_CHECKING
@@ -23,11 +22,6 @@ if TYPE_CHECKING:
     from starlette.applications import Starlette
 
     from quorate_broker.interfaces.web.serve import HttpServer
-
-log = logging.getLogger("quorate_broker.web.first_use")
-
-RETRY_S = 1.0
-"""The pause after an import has failed, for example because no file descriptor was free."""
 
 LoadApp = Callable[[], Awaitable["Starlette"]]
 
@@ -45,13 +39,10 @@ async def serving(
 
         return HttpServer(await load_app(), host, port, tls)
 
-    def report(error: OSError) -> None:
-        log.warning("Port %d cannot load its HTTP server yet, and tries again: %s", port, error)
-
     async def serve() -> None:
         nonlocal server
         await _wait_for_client(sockets)
-        server = await waiting.retry(load, OSError, RETRY_S, report)
+        server = await lazy_imports.retry(f"the HTTP server of port {port}", load)
         server.adopt(sockets)
         await server.serve()
 

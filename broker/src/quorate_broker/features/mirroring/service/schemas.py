@@ -98,6 +98,8 @@ class SchemaCopier:
             return await self._follow(here, source) if await self._is_needed(here) else []
         except RegistryError as error:
             return [error.message]
+        except lazy_imports.LoadError as error:
+            return [str(error)]
         except Exception as error:  # noqa: BLE001 - a wrong response must not stop this broker
             return [f"cannot use the registry at {source.url}: {shorten(str(error))}"]
 
