@@ -14,6 +14,7 @@ import argparse
 import contextlib
 import dataclasses
 import fcntl
+import importlib.metadata
 import json
 import os
 import pathlib
@@ -66,7 +67,7 @@ def main() -> int:
     if options.update or not options.only:
         reasons = tomllib.loads((HERE / "reasons.toml").read_text())
         old = PAGE.read_text()
-        text = suite_results.page(SUITES, stored(), reasons, kafka_jars.version(), old)
+        text = suite_results.page(SUITES, stored(), reasons, find_versions(), old)
         PAGE.write_text(text)
     return 0
 
@@ -125,9 +126,13 @@ def run_repeatedly(suite: Suite, logs: pathlib.Path, only: Sequence[str]) -> Res
     return results
 
 
+def find_versions() -> dict[str, str]:
+    return {"kafka": kafka_jars.version(), "quorate": importlib.metadata.version("quorate-broker")}
+
+
 def result_file(suite: Suite, system: str) -> pathlib.Path:
-    """The name includes Kafka's version, so that the page never shows results of another one."""
-    return sources.folder(f"{suite.name}-{suite.version}-{system}-{kafka_jars.version()}.json")
+    """The name includes the system's version, so that the page never shows results of another."""
+    return sources.folder(f"{suite.name}-{suite.version}-{system}-{find_versions()[system]}.json")
 
 
 def stored() -> dict[tuple[str, str], Results]:

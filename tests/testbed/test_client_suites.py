@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from quorate_testkit.broker.kafka import suite_results
 
+BOTH = {"kafka": "4", "quorate": "0.1"}
 EVENTS = """\
 {"Action":"run","Test":"TestRead"}
 {"Action":"run","Test":"TestRead/first"}
@@ -58,7 +59,7 @@ def test_the_page_counts_what_ran_and_names_each_failure_with_its_reason() -> No
     }
     reasons = {"client": {"b": "it is missing"}}
     page = suite_results.page(
-        [Suite("client", "1.2"), Suite("not-run", "1")], results, reasons, "4"
+        [Suite("client", "1.2"), Suite("not-run", "1")], results, reasons, BOTH
     )
     rows = [line for line in page.splitlines() if line.startswith("| client ")]
     assert rows == [
@@ -73,7 +74,7 @@ def test_tests_of_a_class_share_a_row_if_they_have_the_same_reason_and_results()
     failed = dict.fromkeys(["A#a[1]", "A#b[1]", "A#c[1]", "A#d[1]"], "failed")
     results = {("java", "kafka"): failed | {"A#d[1]": "passed"}, ("java", "quorate"): failed}
     reasons = {"java": {"A": "of the class", "A#c": "of the method"}}
-    assert suite_results.page([Suite("java", "1")], results, reasons, "4").splitlines()[-3:] == [
+    assert suite_results.page([Suite("java", "1")], results, reasons, BOTH).splitlines()[-3:] == [
         "| java | `A` (2 tests) | failed | failed | of the class |",
         "| java | `A#c[1]` | failed | failed | of the method |",
         "| java | `A#d[1]` | passed | failed | of the class |",
@@ -84,7 +85,7 @@ def test_tests_with_the_same_results_and_cause_share_a_row() -> None:
     failed = dict.fromkeys("abc", "failed")
     results = {("go", "kafka"): failed, ("go", "quorate"): failed}
     reasons = {"go": {"a": "one cause", "b": "another cause", "c": "one cause"}}
-    assert suite_results.page([Suite("go", "1")], results, reasons, "4").splitlines()[-2:] == [
+    assert suite_results.page([Suite("go", "1")], results, reasons, BOTH).splitlines()[-2:] == [
         "| go | `a`, `c` | failed | failed | one cause |",
         "| go | `b` | failed | failed | another cause |",
     ]
@@ -98,9 +99,11 @@ def test_a_suite_that_was_not_run_keeps_its_lines() -> None:
         for system in suite_results.COLUMNS
     }
     reasons = {suite.name: {"a": "it is missing"} for suite in suites}
-    whole = suite_results.page(suites, of_both, reasons, "4")
+    whole = suite_results.page(suites, of_both, reasons, BOTH)
     of_one = {key: found for key, found in of_both.items() if key[0] == "other"}
-    assert suite_results.page(suites, of_one, reasons, "4", whole) == whole
+    assert suite_results.page(suites, of_one, reasons, BOTH, whole) == whole
     newer = [Suite("client", "1.3"), Suite("other", "7")]
-    assert "client |" not in suite_results.page(newer, of_one, reasons, "4", whole)
-    assert "client |" not in suite_results.page(suites, of_one, reasons, "5", whole)
+    assert "client |" not in suite_results.page(newer, of_one, reasons, BOTH, whole)
+    for system in BOTH:
+        versions = BOTH | {system: "5"}
+        assert "client |" not in suite_results.page(suites, of_one, reasons, versions, whole)
