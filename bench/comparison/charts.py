@@ -127,11 +127,16 @@ def _calm(percentile: str) -> Select:
     return _select(cases.EVERYDAY, f"calm_{percentile}_ms")
 
 
+def _busy(case: Case) -> Mapping[str, str]:
+    return _label_percentiles(case, "p50", "p99") if case.kind == cases.EVERYDAY else {}
+
+
 _everyday = functools.partial(_select, cases.EVERYDAY)
 _EVERYDAY: tuple[tuple[str, str, str, Select], ...] = (
     ("everyday-cpu", "Everyday loads: CPU of all brokers", "cores", _everyday("cores")),
     ("everyday-p50", "Everyday loads: median end-to-end latency", "ms", _calm("p50")),
     ("everyday-p99", "Everyday loads: p99 end-to-end latency", "ms", _calm("p99")),
+    ("everyday-busy", "Everyday loads: end-to-end latency at the full rate", "ms", _busy),
     (
         "everyday-rate",
         f"Everyday loads: highest rate with a p99 below {search.LIMIT_MS} ms",
@@ -149,10 +154,12 @@ _EVERYDAY: tuple[tuple[str, str, str, Select], ...] = (
 
 
 def _latency(case: Case) -> Mapping[str, str]:
-    if case.kind != cases.LATENCY:
-        return {}
+    return _label_percentiles(case, "p50", "p99", "p99.9") if case.kind == cases.LATENCY else {}
+
+
+def _label_percentiles(case: Case, *names: str) -> Mapping[str, str]:
     label = ", ".join(_conditions(case))
-    return {f"{label}, {name}": f"{name}_ms" for name in ("p50", "p99", "p99.9")}
+    return {f"{label}, {name}": f"{name}_ms" for name in names}
 
 
 def _memory(case: Case) -> Mapping[str, str]:

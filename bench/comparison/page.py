@@ -32,9 +32,9 @@ FOLDER = "benchmarks"
 INTRODUCTION = (
     "`make bench{arguments}` compares {systems}. Both systems run on the"
     " same machine ({machine}) and share its cores with the clients. **The machine is virtual, and"
-    " its speed varies up to threefold over time.** The systems therefore take turns, and their"
-    " ratios mean more than the absolute figures. The table counts the cases in which each system"
-    " is ahead. Quorate syncs each record to disk before it acknowledges it, and Kafka does not."
+    " its speed varies over time.** The systems therefore take turns, and their ratios mean more"
+    " than the absolute figures. The table counts the cases in which each system is ahead. By"
+    " default, Quorate syncs each record to disk before it acknowledges it, and Kafka does not."
 )
 OTHER_PAGES = (
     "Other pages cover [restarts](benchmarks-restarts.md), the"
@@ -62,10 +62,9 @@ EVERYDAY = (
     " {window_s} s."
 )
 NOTES = {
-    "everyday-cpu": "Apache Kafka and its clients use up the cores under these loads, so a latency"
-    " at this rate would only show that shortage.",
     "everyday-p50": "Latencies are measured at a fifth of each load's rate, from when a record was"
     " scheduled to be sent until a consumer has read it.",
+    "everyday-busy": "On slow cores, these figures mostly show which system runs out of CPU time.",
     "everyday-rate": "The rate comes from a single search that tries each rate for a few seconds,"
     " and is accurate to about 20 %. The CPU usage of the clients also limits the rate.",
     "everyday-syncs": "The figures count the calls of fsync, fdatasync and syncfs on the broker"
