@@ -55,7 +55,7 @@ def test_transactions_replace_their_own_rows_and_name_their_own_run(tmp_path):
 def test_the_manual_shows_the_published_results_of_every_load():
     text = (compare.DOCS / table.PAGE).read_text()
     files = [compare.DOCS / page.FOLDER / f"{kind}.json" for kind in table.COMMANDS]
-    runs = [results.load(file) for file in files if file.exists()]
+    runs = [results.load(file) for file in files]
     rows = [row for found in runs for row in table.list_rows(found)]
     assert len(rows) >= len(loads.LOADS)
     assert "\n".join([table.HEAD, *rows]) in text

@@ -11,7 +11,6 @@ from comparison.results import Header, Results, Sample
 from quorate_testkit.broker import repository
 
 RELEASE = repository.RELEASES["0.6.0"].commit
-TO_MEASURE_AGAIN = {"restarts.json"}
 PUBLISHED = sorted((compare.DOCS / page.FOLDER).glob("*.json"))
 
 
@@ -22,8 +21,7 @@ def measured(version: str, kind: str = cases.START) -> Results:
 
 @pytest.mark.parametrize("file", PUBLISHED, ids=lambda file: file.name)
 def test_a_published_file_names_only_commits_in_the_history(file: pathlib.Path) -> None:
-    untraceable = provenance.find_untraceable(results.load(file), "HEAD")
-    assert bool(untraceable) == (file.name in TO_MEASURE_AGAIN), untraceable
+    assert provenance.find_untraceable(results.load(file), "HEAD") == []
 
 
 @pytest.mark.parametrize(
