@@ -1,4 +1,4 @@
-"""Ctrl-C during a fork, and an upgrade that replaces the files of a running broker."""
+"""`dev` stops on Ctrl-C during a fork, and a broker survives the replacement of its files."""
 
 from __future__ import annotations
 

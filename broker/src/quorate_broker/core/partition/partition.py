@@ -592,7 +592,11 @@ class Partition:
     # -- Raft
 
     def start_timer(self, is_preferred: bool) -> None:
-        """Starts the election timer of a replica that was just opened."""
+        """Starts the election timer after the replica was opened.
+
+        With `is_preferred`, the timeout ends at once unless the replica knows a leader. That call
+        may be repeated.
+        """
         start = self._replica.expedite_election if is_preferred else self._replica.tick
         self._feed(start, self._ports.clock.monotonic_ms())
 

@@ -15,12 +15,12 @@ from quorate_broker.shared.tcp import listening
 from quorate_broker.shared.tcp.admission import OVERDUE_S, Newcomers, Places
 
 MAX_WAITING = listening.CLIENT_BACKLOG
-"""As many as the kernel's backlog holds. Each also costs the kernel a few kilobytes."""
+"""A port keeps as many waiting sockets as its backlog holds. Each takes a few kB in the kernel."""
 CALL_S = 0.02
-"""How often the room looks for free places while sockets wait. It has to ask, because nothing
-tells it when a handshake ends or stalls."""
+"""The interval at which the port checks whether it can begin further handshakes. It polls, because
+no callback reports that a handshake has ended or stalled."""
 CALLED_AT_ONCE = 32
-"""With `CALL_S`, that allows 1,600 handshakes a second, which is more than one core completes."""
+"""The most sockets per interval. 1,600 handshakes a second are more than one core completes."""
 
 
 class WaitingRoom:
