@@ -37,7 +37,9 @@ def test_a_new_version_takes_one_edit(tmp_path):
     source = tmp_path / "pyproject.toml"
     source.write_text(source.read_text().replace(f'version = "{current}"', 'version = "98.7.6"'))
     version.write_copies(tmp_path)
-    assert [name for name in names if current in (tmp_path / name).read_text()] == []
+    texts = {name: (tmp_path / name).read_text() for name in names}
+    measured = f"## Figures\nQuorate {current} "  # changes only with the next benchmark run
+    assert [name for name in names if current in texts[name].replace(measured, "")] == []
     assert 'name = "quorate-broker"\nversion = "98.7.6"' in (tmp_path / "uv.lock").read_text()
 
 
