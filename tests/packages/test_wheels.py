@@ -18,8 +18,8 @@ import zipfile
 
 import pytest
 
+from quorate_broker.cli.dev import free_ports, plan
 from quorate_testbed import binaries, native, paths
-from quorate_testkit.broker.processes import options_on_free_ports
 
 pytestmark = pytest.mark.process
 MEMBERS = {"quorate-broker": "broker", "quorate-operator": "operator"}
@@ -71,7 +71,11 @@ def build(member: str, folder: pathlib.Path) -> pathlib.Path:
 
 def check_broker(programs: pathlib.Path, folder: pathlib.Path) -> str:
     """`quorate-broker dev` serves, and ends when it is asked to. Returns its standard error."""
-    options = options_on_free_ports(1, 0)
+    with free_ports.reserved_options(1) as options:
+        return check_broker_on(options, programs, folder)
+
+
+def check_broker_on(options: plan.Options, programs: pathlib.Path, folder: pathlib.Path) -> str:
     ports = {
         "--port": options.port,
         "--admin-port": options.admin_port,

@@ -61,14 +61,22 @@ def test_a_failed_full_sync_is_not_hidden_by_a_second_sync(monkeypatch) -> None:
 
 
 def test_a_reserved_port_needs_no_shared_bind_on_other_systems(monkeypatch) -> None:
-    with free_ports.reserved_range(1) as port:
-        pass
     monkeypatch.setattr(portability, "IS_LINUX", False)
-    with portability.reserved_port("127.0.0.1", port):
+    with free_ports.reserved_range(1) as port:
         with pytest.raises(OSError, match="in use"), portability.reserved_port("127.0.0.1", port):
             pass
         with socket.socket() as server:
             server.bind(("127.0.0.1", port))
+
+
+@pytest.mark.parametrize("is_first_on_linux", [True, False])
+def test_both_ways_to_reserve_a_port_exclude_each_other(monkeypatch, is_first_on_linux) -> None:
+    """The brokers of `test_without_linux.py` run beside those of other tests."""
+    monkeypatch.setattr(portability, "IS_LINUX", is_first_on_linux)
+    with free_ports.reserved_range(1) as port:
+        monkeypatch.setattr(portability, "IS_LINUX", not is_first_on_linux)
+        with pytest.raises(OSError, match="in use"), portability.reserved_port("127.0.0.1", port):
+            pass
 
 
 @pytest.mark.parametrize(("hard", "soft"), [(resource.RLIM_INFINITY, 10_240), (65_536, 65_536)])

@@ -275,16 +275,17 @@ def reserved_port(host: str, port: int) -> Iterator[None]:
     """Keep other callers from reserving a free TCP port, while a server may still listen on it.
 
     On Linux, a server with SO_REUSEADDR can share the port with a socket that does not listen. BSD
-    sockets do not allow that, so the UDP port with the same number marks the reservation. Raises
-    OSError if the port is in use or reserved.
+    sockets do not allow that, so the UDP port with the same number marks the reservation. Each way
+    respects the reservations of the other. Raises OSError if the port is in use or reserved.
     """
-    with socket.socket(type=socket.SOCK_STREAM if IS_LINUX else socket.SOCK_DGRAM) as holder:
+    tcp, udp = socket.SOCK_STREAM, socket.SOCK_DGRAM
+    held, probed = (tcp, udp) if IS_LINUX else (udp, tcp)
+    with socket.socket(type=held) as holder:
         holder.bind((host, port))
+        with socket.socket(type=probed) as probe:
+            probe.bind((host, port))
         if IS_LINUX:
             holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        else:
-            with socket.socket() as probe:
-                probe.bind((host, port))
         yield
 
 

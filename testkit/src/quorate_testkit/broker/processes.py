@@ -55,8 +55,6 @@ class Cluster(AdminApi):
     def __init__(
         self, folder: pathlib.Path, nodes: int = 3, flanking: int = 0, settings: Sequence[str] = ()
     ) -> None:
-        self._reserved = ExitStack()
-        weakref.finalize(self, self._reserved.close)
         self.settings = tuple(settings)
         self.options = self.choose_options(nodes, flanking)
         self.switches: dict[int, dict[str, str]] = {}
@@ -72,11 +70,8 @@ class Cluster(AdminApi):
         plan.write(list(self.nodes.values()))
 
     def choose_options(self, nodes: int, flanking: int) -> plan.Options:
-        """Chooses free ports. They stay reserved while this object lives, so that tests in other
-        processes do not take the ports of a stopped node. A subclass may choose specific ports."""
-        with_registry = "registry.enable=true" in self.settings
-        options = free_ports.reserved_options(nodes, flanking, with_registry)
-        return self._reserved.enter_context(options)
+        """Reserves free ports. A subclass may choose specific ports."""
+        return reserve_options(self, nodes, flanking, "registry.enable=true" in self.settings)
 
     def add_listener(self, name: str, **fields: str) -> str:
         """Adds a listener to each broker before the start. Returns its bootstrap addresses.
@@ -258,10 +253,14 @@ def _release_ports(keep: int = 0) -> None:
         _reservations.popleft().close()
 
 
-def options_on_free_ports(nodes: int, flanking: int) -> plan.Options:
-    """The options of `quorate-broker dev`, with a free port for each listener."""
-    with free_ports.reserved_options(nodes, flanking) as options:
-        return options
+def reserve_options(
+    owner: object, nodes: int, flanking: int = 0, with_registry: bool = False
+) -> plan.Options:
+    """The options of `quorate-broker dev`. Their ports stay reserved while `owner` lives, so that
+    tests in other processes do not take the ports of a node that is starting or stopped."""
+    reserved = ExitStack()
+    weakref.finalize(owner, reserved.close)
+    return reserved.enter_context(free_ports.reserved_options(nodes, flanking, with_registry))
 
 
 def make_environment(source: pathlib.Path | None, *, with_testkit: bool) -> dict[str, str]:

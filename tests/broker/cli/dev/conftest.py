@@ -10,15 +10,13 @@ import select
 import signal
 import subprocess
 import urllib.request
-import weakref
 from collections.abc import Callable, Iterator
 
 import pytest
 
-from quorate_broker.cli.dev import free_ports
 from quorate_testkit import waiting
 from quorate_testkit.broker import tracebacks
-from quorate_testkit.broker.processes import broker_python
+from quorate_testkit.broker.processes import broker_python, reserve_options
 
 HOST = "127.0.0.1"
 PATIENCE_SECONDS = 120.0
@@ -35,9 +33,7 @@ class Dev:
     def __init__(self, data: pathlib.Path, *arguments: str, nodes: int = 3) -> None:
         self.data = data
         self.nodes = nodes
-        reserved = contextlib.ExitStack()
-        weakref.finalize(self, reserved.close)
-        ports = reserved.enter_context(free_ports.reserved_options(MOST_NODES))
+        ports = reserve_options(self, MOST_NODES)
         self.port, self.admin_port = ports.port, ports.admin_port
         self.proxy_port, self.rpc_port = ports.proxy_port, ports.rpc_port
         self.process = subprocess.Popen(
@@ -64,7 +60,9 @@ class Dev:
         if not line.startswith("ready "):
             self.process.kill()
             logs = [path.read_text()[-2000:] for path in sorted(self.data.glob("node-*/log"))]
-            state = f"dev is not ready within {PATIENCE_SECONDS:g} s, and printed {line!r}"
+            state = f"dev printed {line!r} in place of its ready line"
+            if not readable:
+                state = f"dev is not ready within {PATIENCE_SECONDS:g} s"
             pytest.fail("\n".join([state, self.process.communicate()[1], *logs]))
         return line.rstrip("\n")
 

@@ -26,7 +26,7 @@ from quorate_broker.shared import config
 from quorate_broker.shared.clock import SystemClock
 from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.clients.kafka_client import KafkaClient, until
-from quorate_testkit.broker.processes import options_on_free_ports
+from quorate_testkit.broker.processes import reserve_options
 
 PATIENCE_S = 120
 KEEP_OLD_RECORDS = "log.retention.ms=-1"
@@ -41,7 +41,7 @@ class RealNode:
     def __init__(
         self, folder: pathlib.Path, *overrides: str, has_tls: bool = False, mechanism: str = ""
     ) -> None:
-        options = options_on_free_ports(1, 0)
+        options = reserve_options(self, 1)
         (planned,) = plan.nodes(options, folder)
         plan.write([planned])
         self.client_tls = _add_tls(planned.config_file) if has_tls else None
