@@ -278,8 +278,8 @@ def reserved_port(host: str, port: int) -> Iterator[None]:
     sockets do not allow that, so the UDP port with the same number marks the reservation. Each way
     respects the reservations of the other. Raises OSError if the port is in use or reserved.
     """
-    tcp, udp = socket.SOCK_STREAM, socket.SOCK_DGRAM
-    held, probed = (tcp, udp) if IS_LINUX else (udp, tcp)
+    held = socket.SOCK_STREAM if IS_LINUX else socket.SOCK_DGRAM
+    probed = socket.SOCK_DGRAM if IS_LINUX else socket.SOCK_STREAM
     with socket.socket(type=held) as holder:
         holder.bind((host, port))
         with socket.socket(type=probed) as probe:
