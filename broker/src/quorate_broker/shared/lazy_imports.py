@@ -25,6 +25,8 @@ log = logging.getLogger("quorate_broker.lazy_imports")
 
 T = TypeVar("T")
 RETRY_S = 1.0
+_FILE_ERRORS = (ImportError, OSError)
+"""Any other error of an import may be a bug, so the log shows its traceback."""
 
 _importing = threading.Lock()
 """Threads that import the same cyclic package at once may see half of a module."""
@@ -91,11 +93,17 @@ async def retry(what: str, load: Callable[[], Awaitable[T]]) -> T:
     def report(error: Exception) -> None:
         nonlocal last
         if str(error) != last:
-            advice = "If Quorate was upgraded, restart the broker"
-            log.warning("Cannot load %s yet, and will try again: %s. %s", what, error, advice)
+            cause = error.__cause__ if isinstance(error, LoadError) else error
+            log.warning(
+                "Cannot load %s yet, and will try again: %s. "
+                "If Quorate was upgraded, restart the broker",
+                what,
+                error,
+                exc_info=None if isinstance(cause, _FILE_ERRORS) else cause,
+            )
         last = str(error)
 
-    return await waiting.retry(load, (LoadError, ImportError, OSError), RETRY_S, report)
+    return await waiting.retry(load, (LoadError, *_FILE_ERRORS), RETRY_S, report)
 
 
 def _is_own_loop() -> bool:

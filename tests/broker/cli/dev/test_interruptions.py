@@ -48,6 +48,7 @@ def test_ctrl_c_during_a_fork_stops_dev(start: Any, customize: Any) -> None:
     assert "Traceback" not in said
 
 
+@pytest.mark.traceback("AttributeError: quorate_broker")
 @pytest.mark.parametrize("error", ["ModuleNotFoundError", "AttributeError"])
 def test_first_uses_wait_while_modules_cannot_be_imported(
     start: Any, customize: Any, eventually: Any, tmp_path: pathlib.Path, error: str
