@@ -499,7 +499,8 @@ class Broker:
         """Ask for pre-votes now if this broker has seen no metadata election since its restart.
 
         After a restart of all brokers, they would otherwise wait for a leader that does not exist.
-        If one does exist, the pre-vote fails and disturbs nobody.
+        If one does exist, the pre-vote fails, unless a majority has restarted and has not yet heard
+        from that leader. That majority then elects a new one.
         """
         metadata = self.parts.controller.partition
         if 0 < metadata.state.term == self._first_term:
