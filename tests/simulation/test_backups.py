@@ -31,7 +31,7 @@ MUTATIONS = [
     Mutation(mutations.the_log_start_is_read_at_the_mark, "lacks the unread records", 132),
     Mutation(mutations.compaction_continues, "has lost the key", 340),
     Mutation(mutations.new_partitions_are_ignored, "lacks a partition", 320),
-    Mutation(mutations.leases_are_ignored, "has lost an object", 1998),
+    Mutation(mutations.leases_are_ignored, "has lost an object", 225),
 ]
 
 

@@ -10,6 +10,8 @@ from quorate_testkit.broker.simulation.batch import run_twice
 from quorate_testkit.broker.simulation.layers import MISTAKES
 
 SEEDS = 300
+MOST_SEEDS = 1_500
+"""The search for a mutation ends at the first error. Some need a rare answer of the store."""
 CHANGED, DELETED, LOST = "a copy has changed", "deleted without a decision", "Q1: "
 SEGMENTS = "has deleted segments"
 MUTATIONS = {
@@ -62,5 +64,5 @@ def test_a_missing_rule_is_caught(
 ) -> None:
     mistake, words = MUTATIONS[mutate]
     mutate(monkeypatch)
-    seeds = range(mistakes.ALL.index(mistake), SEEDS, len(mistakes.ALL))
+    seeds = range(mistakes.ALL.index(mistake), MOST_SEEDS, len(mistakes.ALL))
     assert MISTAKES.catches(seeds, words)
