@@ -124,7 +124,6 @@ class JoinedView:
             newest_level=controller.knows,
             settings=controller.image.settings.get(0, {}),
             settings_version=controller.image.settings_version,
-            defaults=controller.image.defaults,
             mirrors=len(controller.image.mirrors),
             topics_version=controller.image.topics_version,
             store_holds_records=store_claim.holds_records(controller.image),

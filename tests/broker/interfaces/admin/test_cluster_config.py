@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -25,14 +26,14 @@ class FakeView:
     def __init__(self) -> None:
         self.settings = config.Settings(node_id=1)
         self.image = Image()
+        self.image.defaults = 2
+        self.image.settings[0] = {"num.partitions": "7", "of.the.future": "x"}
         self.changes: list[commands.ChangeSettings] = []
         self.problems: dict[str, str] = {}
         self.levels: list[int] = []
         self.loaded = (4, 3)
         self.level = 2
         self.known = 3
-        self.formed_with = 2
-        self.texts = {"num.partitions": "7", "of.the.future": "x"}
         self.states: tuple[PartitionState, ...] = ()
 
     def feature_routes(self) -> list:
@@ -60,9 +61,7 @@ class FakeView:
             ),
             feature_level=self.level,
             newest_level=3,
-            settings=self.texts,
             settings_version=4,
-            defaults=self.formed_with,
         )
 
     async def list_partitions(self) -> tuple[PartitionState, ...]:
@@ -70,6 +69,12 @@ class FakeView:
 
     async def load(self) -> tuple[int, int]:
         return self.loaded
+
+    async def wait_until_applied(self, is_applied: Callable[[Image], bool]) -> None:
+        """The metadata and the overview lag behind a raised level until somebody waits."""
+        assert not is_applied(self.image)
+        self.level = self.image.feature_level = self.levels[-1]
+        assert is_applied(self.image)
 
     async def controller(
         self, command: commands.ChangeSettings | commands.RaiseFeatureLevel
@@ -101,8 +106,8 @@ def test_values_are_typed_and_include_the_defaults_unless_excluded() -> None:
 
 def test_a_cluster_shows_the_defaults_that_it_was_formed_with() -> None:
     view = FakeView()
-    view.formed_with = 1
-    view.texts = {}
+    view.image.defaults = 1
+    view.image.settings.clear()
     assert get("/v1/cluster_config?key=num.partitions", view) == {"num.partitions": 4}
     schema = get("/v1/cluster_config/schema", view)["properties"]
     assert schema["num.partitions"]["default"] == 4
@@ -237,6 +242,7 @@ def test_a_feature_can_be_activated_but_not_deactivated() -> None:
     path = "/v1/features/cluster_settings"
     assert ask(view, "PUT", path, json={"state": "active"}).status_code == 200
     assert view.levels == [3]
+    assert get("/v1/features", view)["cluster_version"] == 3
     assert ask(view, "PUT", path, json={"state": "disabled"}).status_code == 400
     assert ask(view, "PUT", "/v1/features/none", json={"state": "active"}).status_code == 404
 

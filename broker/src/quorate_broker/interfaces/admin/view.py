@@ -20,7 +20,6 @@ from quorate_broker.interfaces.admin.brokers.balancer_summary import BalancerSum
 from quorate_broker.interfaces.admin.brokers.replica_limit import Excess
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.interfaces.kafka.client_metrics.collector import ClientReport
-from quorate_broker.shared.config.definitions import defaults
 from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.long_passes import PassReport
 from quorate_broker.shared.loop_load import LoadReport
@@ -257,9 +256,6 @@ class Overview:
     settings: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The cluster-wide settings as strings, under their Kafka names."""
     settings_version: int = 0
-    defaults: int = defaults.LATEST
-    """The version of the default settings. A cluster keeps the defaults that it was created
-    with."""
     mirrors: int = 0
     """The number of mirrors. The operator asks for them only if there are any."""
     topics_version: int = 0

@@ -136,15 +136,18 @@ def routes(view: AdminView) -> list[Endpoint]:
 
 
 class _Handlers:
+    """Settings come from the metadata, because the overview shows a change only after a scan."""
+
     def __init__(self, view: AdminView) -> None:
         self._view = view
 
     async def values(self, request: Request) -> dict[str, Any]:
-        overview = self._view.overview()
+        image = self._view.image
         found: Json = {}
         if requests.flag(request, "include_defaults", True):
-            found = {name: plain(default(row, overview.defaults)) for name, row in SHARED.items()}
-        found |= {name: _parse_or_text(name, text) for name, text in overview.settings.items()}
+            found = {name: plain(default(row, image.defaults)) for name, row in SHARED.items()}
+        changed = image.settings.get(0, {})
+        found |= {name: _parse_or_text(name, text) for name, text in changed.items()}
         key = request.query_params.get("key")
         if key is None:
             return found
@@ -156,7 +159,7 @@ class _Handlers:
 
     async def change(self, request: Request) -> ConfigVersion | Response:
         asked: SettingsChange = await requests.decode_body(request, SettingsChange)
-        overview = self._view.overview()
+        image = self._view.image
         names = {_name(key): key for key in (*(asked.remove or ()), *(asked.upsert or ()))}
         sent = {_name(key): value for key, value in (asked.upsert or {}).items()}
         if len(sent) < len(asked.upsert or ()):
@@ -166,7 +169,7 @@ class _Handlers:
                 if names[_name(key)] != key
             }
             return JSONResponse(twice, status_code=400)
-        put, drop = sent_values.read(sent, overview.settings, overview.defaults)
+        put, drop = sent_values.read(sent, image.settings.get(0, {}), image.defaults)
         result = await auditing.audited(self._view, request).controller(
             commands.ChangeSettings(
                 put=put,
@@ -180,7 +183,7 @@ class _Handlers:
         return {"config_version": result.version}
 
     async def schema(self, request: Request) -> ConfigSchema:
-        formed_with = self._view.overview().defaults
+        formed_with = self._view.image.defaults
         properties = {name: _schema_of(row, formed_with) for name, row in SHARED.items()}
         return {"properties": properties}
 
@@ -206,6 +209,7 @@ class _Handlers:
                 ),
             )
         await self._view.controller(commands.RaiseFeatureLevel(level))
+        await self._view.wait_until_applied(lambda image: image.feature_level >= level)
 
 
 def config_statuses(overview: Overview) -> list[ConfigStatus]:
