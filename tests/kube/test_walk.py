@@ -37,6 +37,8 @@ ELSEWHERE = {
     "kubectl apply --server-side -f examples/gitops": "tests/gitops, with Argo CD's own code",
     "kubectl apply -f examples/gitops": "tests/gitops, with Flux's own code",
     "metrics.podMonitor.enabled": "needs the Prometheus operator: tests/gitops, tests/charts",
+    "quorate retired ": "needs a damaged log: tests/kube/test_retired.py",
+    " rescued": "needs a damaged log: tests/kube/test_retired.py",
     "quorate --profile prod": "needs a secured cluster: tests/broker/cli",
     "kafka-client-metrics.sh": "tests/conformance/test_client_metrics.py",
     "kafka-configs.sh": "tests/conformance/test_quotas_tool.py",
