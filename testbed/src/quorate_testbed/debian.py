@@ -118,7 +118,7 @@ def unpacked(package: str, program: str) -> Path:
             _update_lists()
             _apt_get("download", "-q", package, directory=Path(made))
             run(["dpkg-deb", "-x", *Path(made).glob("*.deb"), Path(made) / "whole"])
-            (Path(made) / "whole").rename(directory)
+            paths.publish(Path(made) / "whole", directory)
     return directory / program
 
 
@@ -139,7 +139,7 @@ def unpacked_with_libraries(*packages: str) -> Path:
                 run(["dpkg-deb", "-x", file, whole])
                 depends.append(run(["dpkg-deb", "-f", file, "Depends"]))
             (whole / "depends").write_text(", ".join(depends))
-            whole.rename(directory)
+            paths.publish(whole, directory)
     libraries = re.findall(r"(?:^|, )(lib[^\s,]+)", (directory / "depends").read_text())
     install({name: f"/usr/share/doc/{name}" for name in libraries})
     return directory

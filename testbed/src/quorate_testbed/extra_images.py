@@ -77,4 +77,4 @@ def _build(name: str, dockerfile: Path, context: Path, layout: Path) -> None:
         with tempfile.TemporaryDirectory(dir=layout.parent) as work:
             stored = f"oci:{work}/layout:{images.REGISTRY}/{name}"
             base.buildah("push", "-q", *images.CHEAPLY, f"localhost/{name}", stored)
-            Path(work, "layout").rename(layout)
+            paths.publish(Path(work, "layout"), layout)

@@ -70,7 +70,7 @@ def _python() -> Path:
             starter = made / "usr/bin" / NAME
             starter.write_text(_starter(made, home))
             starter.chmod(0o755)
-            made.rename(home)
+            paths.publish(made, home)
     return home / "usr/bin" / NAME
 
 

@@ -274,7 +274,7 @@ def _dependencies(image: Image, machine: str) -> Path:
         requirements.write_text(wanted)
         _install(temporary, ["--requirement", str(requirements)], machine)
         requirements.unlink()
-        temporary.rename(directory)
+        paths.publish(temporary, directory)
     return directory
 
 

@@ -31,5 +31,5 @@ def program(sources: Path) -> Path:
             for file in files:
                 shutil.copy(file, made)
             run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], directory=made)
-            made.rename(target)
+            paths.publish(made, target)
     return target / "main.js"

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from quorate_testkit.cache import cache as cache
+from quorate_testkit.cache import publish as publish
 
 PACKAGE = Path(__file__).resolve().parent
 REPOSITORY = PACKAGE.parents[2]

@@ -14,7 +14,7 @@ import tempfile
 
 from quorate_broker.shared import native
 from quorate_testbed import native as native_build
-from quorate_testkit.cache import cache
+from quorate_testkit.cache import cache, publish
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -133,11 +133,7 @@ def _extract_once(revision: str) -> pathlib.Path:
         kept.parent.mkdir(exist_ok=True)
         with tempfile.TemporaryDirectory(dir=kept.parent) as work:
             _extract(revision, SOURCE, made := pathlib.Path(work) / "made")
-            try:
-                made.rename(kept)
-            except OSError:
-                if not kept.exists():  # otherwise another process was faster
-                    raise
+            publish(made, kept)
     return kept
 
 

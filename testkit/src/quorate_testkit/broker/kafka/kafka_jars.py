@@ -13,7 +13,7 @@ import shutil
 import subprocess
 import zlib
 
-from quorate_testkit.cache import cache
+from quorate_testkit.cache import cache, publish
 
 POM = pathlib.Path(__file__).parents[5] / "tests" / "conformance" / "pom.xml"
 KAFKA_3_POM = POM.parent / "kafka3" / "pom.xml"
@@ -53,10 +53,7 @@ def _download(name: str, *arguments: str) -> pathlib.Path:
     if fetched.returncode != 0:
         shutil.rmtree(partial, ignore_errors=True)
         raise OSError(f"Maven could not fetch {name}:\n{fetched.stdout}{fetched.stderr}")
-    try:
-        partial.rename(folder)
-    except OSError:  # another process was faster
-        shutil.rmtree(partial)
+    publish(partial, folder)
     return folder
 
 

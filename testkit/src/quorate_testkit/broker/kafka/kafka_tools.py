@@ -6,15 +6,14 @@ With these programs, a test can run the commands of a guide exactly as they are 
 from __future__ import annotations
 
 import hashlib
-import os
 import pathlib
 import shlex
-import shutil
 import subprocess
 import tempfile
 from collections.abc import Sequence
 
 from quorate_testkit.broker.kafka import kafka_jars
+from quorate_testkit.cache import publish
 
 TOOLS = "org.apache.kafka.tools."
 CLASSES = {
@@ -75,10 +74,7 @@ def from_source(jars: pathlib.Path, source: pathlib.Path) -> list[str]:
         options = [*(f"-J{one}" for one in QUICK), "-proc:none", "-encoding", "UTF-8"]
         options += ["--release", "17", "-cp", f"{jars}/*", "-d", partial]
         subprocess.run([kafka_jars.program("javac"), *options, *sources], check=True)
-        try:
-            os.rename(partial, classes)
-        except OSError:  # another process was faster
-            shutil.rmtree(partial)
+        publish(pathlib.Path(partial), classes)
     return [kafka_jars.program("java"), *QUICK, "-cp", f"{classes}:{jars}/*", source.stem]
 
 
