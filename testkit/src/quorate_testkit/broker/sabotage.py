@@ -51,6 +51,7 @@ KINDS: Mapping[str, re.Pattern[str]] = {
     "segment": re.compile(rf"groups/{_GROUP}/\d+\.log"),
     "index": re.compile(rf"groups/{_GROUP}/\d+\.qindex"),
     "copy": re.compile(rf"groups/{_GROUP}/\d+\.log\.copy"),
+    "cut": re.compile(rf"groups/{_GROUP}/\d+\.\d+-\d+\.[0-9a-f]{{8}}\.cut"),
     "cleaned": re.compile(rf"groups/{_GROUP}/\d+\.(log|qindex)\.cleaned"),
     "checkpoint": re.compile(rf"groups/{_GROUP}/checkpoint(\.tmp)?"),
     "state": re.compile(rf"groups/{_GROUP}/state(\.tmp)?"),
@@ -179,7 +180,7 @@ STEPS: tuple[Step, ...] = (
     ("rmtree", "deleting"),
     ("sync_dir", "groups"),
     ("mkdirs", "retired"),
-    *((op, "retired") for op in ("create", "truncate", "pwrite", "sync", "rename")),
+    ("rename", "retired"),
     ("sync_dir", "retired"),
 )
 """Every durable step of a broker."""
@@ -189,9 +190,11 @@ RARE: tuple[Step, ...] = (
     *(("unlink", "checkpoint"), ("unlink", "cleaned"), ("unlink", "state")),
     *(("truncate", "ballast"), ("sync", "ballast"), ("unlink", "copy"), ("truncate", "journal")),
     ("rmtree", "group-folder"),
+    *((operation, "cut") for operation in ("create", "pwrite", "sync", "unlink")),
+    *((operation, "retired") for operation in ("create", "truncate", "pwrite", "sync")),
 )
-"""Steps that occur only after a crash or with a full disk: incomplete files are deleted at the next
-start. They are listed, but no scenario reaches them by itself."""
+"""Steps that occur only after a crash, with a full disk or in `recover`. For example, the next
+start deletes incomplete files and keeps torn bytes. No scenario reaches these steps by itself."""
 
 
 def all_points() -> list[tuple[str, str, str]]:
