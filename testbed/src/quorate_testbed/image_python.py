@@ -23,7 +23,8 @@ SIMILAR = f">={images.PYTHON}.5,<3.14"
 
 def of_brokers() -> Path:
     """A Python with the packages that the broker's image has, and with the broker as it is here."""
-    return _environment("broker", "--package", "quorate-broker", "--no-dev") / "python"
+    options = ("--package", "quorate-broker", "--no-dev", "--all-extras")
+    return _environment("broker", *options) / "python"
 
 
 def of_tests() -> Path:

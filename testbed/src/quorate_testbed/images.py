@@ -257,7 +257,7 @@ def _requirements(image: Image) -> str:
     """The locked third-party packages, one a line, without comments."""
     command = [binaries.uv(), "export", "-q", "--frozen", "--no-emit-workspace", "--no-header"]
     command += ["--no-hashes", "--no-annotate", "--package", image.project]
-    command += ["--no-dev"] if image.package else ["--only-group", "client"]
+    command += ["--no-dev", "--all-extras"] if image.package else ["--only-group", "client"]
     return run(command, directory=paths.REPOSITORY)
 
 
