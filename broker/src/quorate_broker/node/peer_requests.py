@@ -7,6 +7,7 @@ Before this broker is a member of a cluster, it only reports the state of its da
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from typing import NoReturn
 
 import msgspec
@@ -43,7 +44,6 @@ from quorate_broker.runtime.replicas import (
     survivors,
 )
 from quorate_broker.runtime.storage import disk_usage, dropped_records, read_offsets
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import uuid
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.metadata.conditions import Conditions
 from quorate_broker.core.partition.shared_appends import SharingHost
@@ -23,7 +23,6 @@ from quorate_broker.runtime.storage.drop_report import DropReport
 from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.shared import config
 from quorate_broker.shared.cluster_clock import ClusterClock
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

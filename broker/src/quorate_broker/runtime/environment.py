@@ -11,6 +11,7 @@ import random
 import threading
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.log.disk import Disk, OsDisk, supports_append_journal
@@ -28,7 +29,6 @@ from quorate_broker.runtime.storage.workers import ThreadWorkers, Workers
 from quorate_broker.shared import config, garbage_collector, native, portability
 from quorate_broker.shared.clock import Clock, SystemClock
 from quorate_broker.shared.config.store_location import StoreLocation
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_native import DataPath

@@ -8,6 +8,7 @@ broker has joined a cluster. Read next: `feature_ports`, for the calls in the ot
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.metadata.image import Image
@@ -25,7 +26,6 @@ from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import still_starting
 
 if TYPE_CHECKING:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.security.sasl import AuthenticationUnavailable, Authenticator
@@ -13,7 +14,6 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.shared.config.tls_files import TlsFiles
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_broker.interfaces.web import authentication

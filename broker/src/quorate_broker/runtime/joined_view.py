@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import uuid
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.core.metadata.image import Topic
@@ -41,7 +42,6 @@ from quorate_broker.runtime.security.users import Users
 from quorate_broker.runtime.storage import disk_usage
 from quorate_broker.runtime.storage.dropped_records import DROP_OLDEST
 from quorate_broker.shared import config, pacing
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,14 +10,13 @@ import asyncio
 import re
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 import msgspec
 
 from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric

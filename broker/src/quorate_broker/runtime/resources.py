@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from quorate_broker.core.log.append_journal.journal import AppendJournal
 from quorate_broker.core.log.datadir import DataDir
@@ -18,7 +19,6 @@ from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.shared import config
 from quorate_broker.shared.cluster_clock import ClusterClock
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,10 +20,10 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 from types import FrameType
 from typing import NamedTuple
 
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 from quorate_broker.shared.loop_load import LoopLoad
 from quorate_broker.shared.tcp.client_sockets import ClientLoop, Events

@@ -12,9 +12,8 @@ from __future__ import annotations
 import asyncio
 import enum
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
-
-from quorate_broker.shared.data_classes import dataclass
 
 KEPT_ACCOUNTS = 500
 """When there are twice as many accounts, only this number of the heaviest ones is kept."""

@@ -6,7 +6,7 @@ that use them. Read next: `runtime.replicas.scheduler`.
 
 from __future__ import annotations
 
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 
 @dataclass(frozen=True)

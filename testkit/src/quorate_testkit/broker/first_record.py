@@ -1,24 +1,18 @@
 """Lists the modules that `dev --nodes 1` imports until it has acknowledged a record.
 
-Run as a program, it renews the list that the tests accept. The list names the broker's modules and
-other packages. It omits the standard library, which differs between versions of Python.
+The list omits the standard library, which differs between versions of Python.
 """
 
 from __future__ import annotations
 
-import itertools
 import pathlib
 import subprocess
-import sys
-import tempfile
 
 import confluent_kafka
 
 from quorate_broker.cli.dev import free_ports
-from quorate_testbed import paths
 from quorate_testkit.broker.processes import broker_python
 
-ACCEPTED = paths.REPOSITORY / "tests/broker/cli/dev/first_record.txt"
 PATIENCE_S = 120
 PROGRAM = """
 import sys
@@ -64,24 +58,3 @@ def _write_record(port: int) -> None:
     producer.produce("first", b"1", on_delivery=lambda error, _: errors.append(error))
     producer.flush(PATIENCE_S)
     assert errors == [None], errors
-
-
-def read_accepted() -> set[str]:
-    """Each line has a prefix, a colon, and the names that follow that prefix."""
-    lines = (line.partition(":") for line in ACCEPTED.read_text().splitlines())
-    return {prefix + name for prefix, _, names in lines for name in names.split()}
-
-
-def write_accepted(modules: set[str]) -> None:
-    parts = sorted((head + dot, name) for head, dot, name in (m.rpartition(".") for m in modules))
-    lines = (
-        f"{prefix}: {' '.join(name for _, name in group)}\n"
-        for prefix, group in itertools.groupby(parts, lambda part: part[0])
-    )
-    ACCEPTED.write_text("".join(lines))
-
-
-if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as made:
-        write_accepted(list_imported(pathlib.Path(made)))
-    sys.stdout.write(f"written: {ACCEPTED}\n")

@@ -8,14 +8,13 @@ import os
 import ssl
 import sys
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from quorate_broker.cli.connection.profile import Profile
 from quorate_broker.cli.output import CommandError
 from quorate_broker.interfaces.client.address import KAFKA_PORT, parse_list
 from quorate_broker.interfaces.client.address import Address as Address
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import escape
 
 ADMIN_PORT = 9644

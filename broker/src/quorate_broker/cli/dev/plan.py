@@ -13,12 +13,12 @@ import ipaddress
 import json
 import pathlib
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.features.processors import options as processor_options
 from quorate_broker.interfaces.admin.flanking.processor_status import MAX_PROCESSORS
 from quorate_broker.shared import config
 from quorate_broker.shared.config.loading.load import SERVICE_LINK_VALUE
-from quorate_broker.shared.data_classes import dataclass
 
 NAME = "dev"
 HOST = "127.0.0.1"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Callable
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from typing import Any, TypeVar
 
 from quorate_broker.cli.inspection.facts import Group, Report, Segment
@@ -29,7 +29,6 @@ from quorate_broker.core.log.segments.index import SparseIndex
 from quorate_broker.core.log.segments.layout import index_name, segment_name
 from quorate_broker.core.log.segments.terms import TermTable
 from quorate_broker.core.raft import membership as memberships
-from quorate_broker.shared.data_classes import dataclass
 
 _SEGMENT = re.compile(r"(\d{20})\.log")
 _JOURNAL = "raft/state.log"

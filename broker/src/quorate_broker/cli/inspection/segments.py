@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.cli.inspection.facts import Batch, Segment
 from quorate_broker.core.log.disk import Disk
@@ -17,7 +17,6 @@ from quorate_broker.core.log.segments.files import opened
 from quorate_broker.core.log.segments.terms import TermTable
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.batch import HEADER_SIZE, BatchHeader
-from quorate_broker.shared.data_classes import dataclass
 
 _MAX_PRODUCERS = 1_000
 

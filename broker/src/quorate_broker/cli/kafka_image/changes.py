@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import dataclasses
 import math
+from dataclasses import dataclass
 
 from quorate_broker.cli.kafka_image.translation.properties import split
 from quorate_broker.shared import config
 from quorate_broker.shared.config.definitions import time_units
 from quorate_broker.shared.config.dynamic_config import ClusterConfig, Texts, text_of
-from quorate_broker.shared.data_classes import dataclass
 
 _MS = "log.retention.ms"
 _POLICY = "log.cleanup.policy"

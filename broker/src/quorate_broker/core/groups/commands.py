@@ -9,13 +9,12 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from quorate_broker.core.groups.classic.states import State
 from quorate_broker.core.raft.state_machine import MachineCommand, ProducerIdAndEpoch, Reply_co
 from quorate_broker.core.wire.schema import ZERO_UUID
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 

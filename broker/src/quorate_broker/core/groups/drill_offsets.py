@@ -16,6 +16,7 @@ import functools
 import itertools
 import uuid
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 
 from msgspec.structs import replace
 
@@ -26,7 +27,6 @@ from quorate_broker.core.groups.records import OffsetKey, OffsetValue
 from quorate_broker.core.groups.share import copied_states, stored_pages
 from quorate_broker.core.groups.share.stored_pages import Pages, SharePartitionKey, StoredPages
 from quorate_broker.core.wire import batch
-from quorate_broker.shared.data_classes import dataclass
 
 PREFIX = "drill/"
 MAX_RECORDS = 200

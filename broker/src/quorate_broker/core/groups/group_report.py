@@ -7,6 +7,7 @@ are wall-clock milliseconds. Next: `departures`, for the history.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -29,7 +30,6 @@ from quorate_broker.core.groups.offsets import Offsets
 from quorate_broker.core.groups.share.commands import ShareGroupDescription
 from quorate_broker.core.groups.timers import Key, Kind, Timers
 from quorate_broker.core.groups.topics import ClusterTopics
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 MINUTE_MS = 60_000
 

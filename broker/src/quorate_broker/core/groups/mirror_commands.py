@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Collection
+from dataclasses import dataclass
 
 from quorate_broker.core.groups import drill_offsets, mirrored_offsets, records
 from quorate_broker.core.groups.drill_offsets import (
@@ -26,7 +27,6 @@ from quorate_broker.core.groups.share.copied_states import ListChecksums, ReadSt
 from quorate_broker.core.groups.share.group import group_record
 from quorate_broker.core.groups.share.manager import ShareGroups
 from quorate_broker.core.groups.transactional_offsets import TransactionalOffsets
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MirrorCommand = (

@@ -12,6 +12,7 @@ import enum
 import functools
 import uuid
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 
 import msgspec
 
@@ -25,7 +26,6 @@ from quorate_broker.core.groups.share import copied_states, stored_pages
 from quorate_broker.core.groups.share.schedule import Changes
 from quorate_broker.core.groups.share.stored_pages import SharePartitionKey, StoredPages
 from quorate_broker.core.wire import batch
-from quorate_broker.shared.data_classes import dataclass
 
 RENEW_MS = 3_600_000
 """An unchanged offset is written again after this time, so that it does not expire."""

@@ -6,12 +6,11 @@ which adds most of the records and replies.
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.groups.membership_events import Event
 from quorate_broker.core.raft.state_machine import Outcome, ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 

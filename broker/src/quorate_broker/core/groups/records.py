@@ -14,6 +14,7 @@ from __future__ import annotations
 import functools
 import struct
 import uuid
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -25,7 +26,6 @@ from quorate_broker.core.wire.messages import (
     share_group_records,
 )
 from quorate_broker.core.wire.schema import ZERO_UUID
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_STRING_BYTES = 0x7FFF

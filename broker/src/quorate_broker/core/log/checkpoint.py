@@ -15,6 +15,7 @@ consists of magic, version, CRC-32C and msgpack. Version 1 has no memberships. N
 from __future__ import annotations
 
 import struct
+from dataclasses import dataclass
 from itertools import pairwise
 
 import msgspec
@@ -30,7 +31,6 @@ from quorate_broker.core.log.segments.layout import Swap as Swap
 from quorate_broker.core.log.segments.offset_translator import OffsetTranslator
 from quorate_broker.core.log.segments.terms import TermTable
 from quorate_broker.core.log.suspicion import Suspicion
-from quorate_broker.shared.data_classes import dataclass
 
 NAME = "checkpoint"
 _MAGIC = b"QCKP"

@@ -35,7 +35,7 @@ import posixpath
 import threading
 import uuid
 from collections.abc import Iterator
-from dataclasses import asdict, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 import msgspec
@@ -54,7 +54,6 @@ from quorate_broker.core.log.recovery.salvage import Salvage, restore_checkpoint
 from quorate_broker.core.log.segments.files import opened
 from quorate_broker.core.log.suspicion import COPIED, DOUBTFUL, Suspicion
 from quorate_broker.core.trust import DirectoryRules, DirectoryTrust
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.log.datadir")
 

@@ -17,12 +17,12 @@ import logging
 import os
 import shutil
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from quorate_broker.core.log import bulk_read
 from quorate_broker.core.log.errors import UnreadableError
 from quorate_broker.shared import portability
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.log.disk")
 

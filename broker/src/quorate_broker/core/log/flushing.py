@@ -9,6 +9,7 @@ installs compacted segments). `log.Log` has the methods that make these changes.
 from __future__ import annotations
 
 from collections import defaultdict
+from dataclasses import dataclass
 
 from msgspec import UNSET, structs
 
@@ -30,7 +31,6 @@ from quorate_broker.core.log.segments.entries import Entry
 from quorate_broker.core.log.segments.layout import Prefix, Segment
 from quorate_broker.core.log.segments.openfiles import OpenFiles
 from quorate_broker.core.log.settings import LogSettings
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(slots=True)

@@ -27,7 +27,7 @@ from __future__ import annotations
 
 import posixpath
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.log import checkpoint as checkpoints
 from quorate_broker.core.log import statefile
@@ -44,7 +44,6 @@ from quorate_broker.core.log.segments.files import (
 )
 from quorate_broker.core.log.segments.index import ENTRY_SIZE
 from quorate_broker.core.log.segments.layout import Segment
-from quorate_broker.shared.data_classes import dataclass
 
 # A new segment preallocates only about as much space as it already uses, so that small partitions
 # need little disk space.

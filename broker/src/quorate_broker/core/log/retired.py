@@ -24,12 +24,12 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.log import checkpoint
 from quorate_broker.core.log.disk import FULL, Disk
 from quorate_broker.core.log.segments.layout import segment_name
-from quorate_broker.shared.data_classes import dataclass
 
 FOLDER = "retired"
 OUTDATED = "outdated"

@@ -13,6 +13,7 @@ import itertools
 import weakref
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from typing import TypeVar
 
 from quorate_broker.core.log.disk import Disk
@@ -32,7 +33,6 @@ from quorate_broker.core.log.suspicion import Suspicion
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.batch import BatchHeader
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 
 FOREVER_MS = 2**63 - 1
 _FEW_ENTRIES = 16

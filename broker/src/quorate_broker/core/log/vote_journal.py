@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import posixpath
 import struct
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -27,7 +28,6 @@ from crc32c import crc32c
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import FULL, NO_DESCRIPTOR, Disk, read_if_there, reserve
 from quorate_broker.core.log.errors import JournalError
-from quorate_broker.shared.data_classes import dataclass
 
 _MAGIC = b"QVJ1"
 _HEAD = struct.Struct(">4sQI")  # magic, sequence, payload length

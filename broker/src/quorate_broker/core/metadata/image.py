@@ -11,6 +11,7 @@ from __future__ import annotations
 import dataclasses
 import uuid
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
 import msgspec
 
@@ -37,7 +38,6 @@ from quorate_broker.shared import pacing
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.config import Settings, TopicConfig, topic_settings
 from quorate_broker.shared.config.definitions import defaults
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_PURGED_TOPICS = 1_000
 MAX_STARTS = 32

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
 
 from quorate_broker.core.raft.messages import Append, Message, Peer, VerifiedAppend
 from quorate_broker.core.wire import batch, ranges
-from quorate_broker.shared.data_classes import dataclass
 
 MANY_ENTRIES = 64
 """An append with so many separate batches is also verified in the thread."""

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.core.log.log import Job
 from quorate_broker.core.log.segments.prefetch import Prefetch
 from quorate_broker.core.raft.messages import HardState, Message, Peer
 from quorate_broker.core.wire.batch import BatchHeader
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_native import Appended

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.core.log.log import Log, LogSettings
@@ -39,7 +39,6 @@ from quorate_broker.core.raft.settings import RaftSettings
 from quorate_broker.core.raft.state import FOREVER_MS
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.batch import BatchHeader
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Protocol, TypeVar
 
 from quorate_broker.core.log.jobs import Job
@@ -12,7 +12,6 @@ from quorate_broker.core.log.segments.prefetch import Prefetch
 from quorate_broker.core.partition.arrivals import RangeJob
 from quorate_broker.core.raft.messages import HardState, Message, Peer
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 
 PartitionT = TypeVar("PartitionT", contravariant=True)
 """Stands for `partition.Partition`. Importing that class would create an import cycle."""

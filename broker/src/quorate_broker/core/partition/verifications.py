@@ -16,11 +16,12 @@ count either.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.partition.transaction_table import RAISES_EPOCH
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.shared.bounded_map import BoundedMap
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_VERIFICATIONS = 20_000

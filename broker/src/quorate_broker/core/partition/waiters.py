@@ -9,10 +9,9 @@ import asyncio
 import heapq
 import itertools
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.log.disk import FULL
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 FOREVER_MS = 2**62

@@ -8,9 +8,10 @@ consults this module before it starts a disk write.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.log.log import Log
 from quorate_broker.core.raft.state import FOREVER_MS
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_SYNC_DELAY_MS = 100
 """The maximum delay of a sync. It is short, because leadership transfers and membership changes

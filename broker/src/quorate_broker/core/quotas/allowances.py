@@ -10,10 +10,10 @@ therefore costs the event loop nothing for each request. Next: `quota_manager`,
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 from quorate_broker.core.quotas.quotas import REQUEST_PERCENTAGE, Quota
-from quorate_broker.shared.data_classes import dataclass
 
 RENEWAL_MS = 1_000
 """The length of the shortest possible quota window."""

@@ -20,6 +20,7 @@ import math
 import sys
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 
 from quorate_broker.core.quotas import quotas
 from quorate_broker.core.quotas.allowances import RENEWAL_MS, Allowance, ClientQuota, LentQuota
@@ -28,7 +29,6 @@ from quorate_broker.core.quotas.mutation_rates import MutationRates
 from quorate_broker.core.quotas.quotas import Limits, Quota, Quotas
 from quorate_broker.core.quotas.rates import MAX_WAIT_MS, Debt, Rate, Windows, choose_fetch_ms
 from quorate_broker.shared.bounded_map import BoundedMap
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_USAGES = 10_000
 MAX_REPORTED = 100

@@ -16,8 +16,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 MAX_WAIT_MS = 600_000
 """The longest throttle time. One large request could otherwise throttle its client for weeks."""

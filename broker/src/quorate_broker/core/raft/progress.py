@@ -21,11 +21,11 @@ It does the same if a follower rejects a probe at `match`, which shows that its 
 from __future__ import annotations
 
 from collections import deque
+from dataclasses import dataclass
 from enum import Enum
 
 from quorate_broker.core.raft.contradiction import ContradictionError
 from quorate_broker.core.raft.settings import RaftSettings
-from quorate_broker.shared.data_classes import dataclass
 
 NEVER_MS = -(2**62)
 SILENT_HEARTBEATS = 3

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import Enum
 
 from quorate_broker.core import trust
@@ -32,7 +32,6 @@ from quorate_broker.core.raft.progress import NEVER_MS
 from quorate_broker.core.raft.settings import RaftSettings
 from quorate_broker.core.raft.throttle import ReplicationThrottle
 from quorate_broker.core.raft.window import SendWindow
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Role(Enum):

@@ -17,9 +17,8 @@ an exception.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Generic, NamedTuple, Protocol, TypeVar
-
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_broker.core.wire import batch

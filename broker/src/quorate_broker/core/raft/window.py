@@ -13,10 +13,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import IntEnum
-
-from quorate_broker.shared.data_classes import dataclass
 
 WINDOW_BYTES = 16 << 20
 TURN_BYTES = 1 << 20

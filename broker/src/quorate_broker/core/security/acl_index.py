@@ -14,6 +14,7 @@ import ipaddress
 import itertools
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
 
 import msgspec
 
@@ -31,7 +32,6 @@ from quorate_broker.core.security.address_ranges import RangeIndex
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
 from quorate_broker.shared import pacing
 from quorate_broker.shared.bounded_map import BoundedMap
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_CACHED = 10_000
 

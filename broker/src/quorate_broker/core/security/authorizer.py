@@ -17,10 +17,10 @@ operation implies nothing, so a client that is denied READ may still be allowed 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
 from quorate_broker.core.security.acl_index import AclIndex, bit
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
-from quorate_broker.shared.data_classes import dataclass
 
 DESCRIBING = (Operation.READ, Operation.WRITE, Operation.DELETE, Operation.ALTER)
 """The operations that imply DESCRIBE."""

@@ -7,11 +7,11 @@ does not affect the other keys. Next: `oauth`.
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.core.security.oauth import UnverifiedToken
 from quorate_broker.core.security.sasl import AuthenticationFailed, Identity
-from quorate_broker.shared.data_classes import dataclass
 
 _RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 ALGORITHMS = frozenset({*_RSA_ALGORITHMS, "ES256", "ES384", "ES512", "EdDSA"})

@@ -17,13 +17,13 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.core.security import membership
 from quorate_broker.core.security.principal import RESERVED_NAMES, Principal
 from quorate_broker.core.security.sasl import AuthenticationFailed, CheckToken, Identity
 from quorate_broker.shared.config.compatibility import claim_paths
-from quorate_broker.shared.data_classes import dataclass
 
 REFUSAL = b'{"status":"invalid_token"}'
 """The reply to a rejected token. The client acknowledges it with a single 0x01 byte (RFC 7628

@@ -9,9 +9,8 @@ the authorizer to the handlers.
 from __future__ import annotations
 
 import enum
+from dataclasses import dataclass
 from typing import Protocol
-
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Operation(enum.IntEnum):

@@ -14,11 +14,11 @@ Next: `scram`, `plain`, `oauth`; `net.clients.session`, which runs the exchanges
 from __future__ import annotations
 
 import dataclasses
+from dataclasses import dataclass
 from typing import Protocol
 
 from quorate_broker.core.security.principal import Principal
 from quorate_broker.core.security.verifiers import Verifier
-from quorate_broker.shared.data_classes import dataclass
 
 
 class AuthenticationFailed(Exception):

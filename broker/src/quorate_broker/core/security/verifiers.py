@@ -18,8 +18,7 @@ import enum
 import hashlib
 import hmac
 from collections.abc import Callable
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 MIN_ITERATIONS = 4096
 MAX_ITERATIONS = 16384

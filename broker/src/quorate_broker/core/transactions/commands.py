@@ -9,12 +9,11 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.raft.state_machine import MachineCommand, ProducerIdAndEpoch, Reply_co
 from quorate_broker.core.transactions.states import State
 from quorate_broker.core.transactions.transaction import Debt, Partition, Place, Transaction
-from quorate_broker.shared.data_classes import dataclass
 
 
 class TransactionCommand(MachineCommand[Reply_co]):

@@ -18,7 +18,7 @@ the Prepare record has the exact list. Next: `rules`, which defines the effect o
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from operator import attrgetter
 
 import msgspec
@@ -31,7 +31,6 @@ from quorate_broker.core.transactions.transaction import Partition, Transaction
 from quorate_broker.core.transactions.transaction_settings import TransactionSettings
 from quorate_broker.core.wire import batch
 from quorate_broker.shared import families
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _MAX_DELETED_PER_CHECK = 200

@@ -7,6 +7,7 @@ lz4, and sends uncompressed batches. Kafka uses the same workaround (KAFKA-18659
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any
 
@@ -68,7 +69,6 @@ from quorate_broker.core.wire.messages import (
     update_features,
     write_txn_markers,
 )
-from quorate_broker.shared.data_classes import dataclass
 
 
 class ApiKey(IntEnum):

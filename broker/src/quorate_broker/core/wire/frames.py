@@ -11,7 +11,7 @@ limits before anything is buffered, and removes the field before it passes a req
 from __future__ import annotations
 
 import struct
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from quorate_broker.core.wire import codec, primitives
@@ -20,7 +20,6 @@ from quorate_broker.core.wire.codec import WireError as WireError
 from quorate_broker.core.wire.messages import api_versions, sasl
 from quorate_broker.core.wire.schema import Buffer as Buffer
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 from quorate_broker.shared.pacing import Steps
 

@@ -6,7 +6,7 @@ therefore checks every count and length against the remaining bytes and against 
 
 from __future__ import annotations
 
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,11 +13,10 @@ and no transaction was aborted while it was open. The state *inside* a run is th
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.wire import transaction_marker
 from quorate_broker.core.wire.batch import BatchHeader
-from quorate_broker.shared.data_classes import dataclass
 
 WINDOW = 5
 """The number of a producer's most recent batches whose retries are recognized as duplicates."""

@@ -13,6 +13,7 @@ gives the same results in Python. Next: `log.segments.reader`, which walks segme
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -24,7 +25,6 @@ from quorate_broker.core.wire.range_reference import Goal as Goal
 from quorate_broker.core.wire.range_reference import IndexState as IndexState
 from quorate_broker.core.wire.range_reference import Stop as Stop
 from quorate_broker.shared import native
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 
 HEADERS = Goal()

@@ -9,11 +9,11 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.groups.departures import Departure, Reason
 from quorate_broker.core.groups.group_report import MemberReport
 from quorate_broker.interfaces.admin.view import GroupExplanation, PartitionLag
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 STUCK_AFTER_MS = 30_000

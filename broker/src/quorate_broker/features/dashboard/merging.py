@@ -16,12 +16,12 @@ import heapq
 import math
 from collections import deque
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from quorate_broker.features.dashboard.scan import FETCH_BYTES, Match, Scan
 from quorate_broker.features.dashboard.wording import describe_error
 from quorate_broker.features.registry import decoding
 from quorate_broker.features.search.matcher import Matcher
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.pacing import Pacer
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Iterable
+from dataclasses import dataclass
 from typing import NamedTuple, cast
 
 from quorate_broker.core.metadata.image import Topic
@@ -20,7 +21,6 @@ from quorate_broker.features.registry import decoding
 from quorate_broker.features.search.matcher import Candidate, Matcher
 from quorate_broker.interfaces.client import fetches
 from quorate_broker.interfaces.client.gateway import Partition
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import paced
 

@@ -11,6 +11,7 @@ import contextlib
 import itertools
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 import msgspec
@@ -24,7 +25,6 @@ from quorate_broker.features.dashboard.history import Sample
 from quorate_broker.features.dashboard.questions import Counters, Group, Logs, Question
 from quorate_broker.features.processors import routes as processors
 from quorate_broker.runtime.events.timeline import Event
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.pacing import paced
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterable
+from dataclasses import dataclass
 from typing import Annotated, Any, TypeVar
 
 import msgspec
@@ -38,7 +39,6 @@ from quorate_broker.interfaces.web.switches import (
     find_refusal,
 )
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 
 T = TypeVar("T")

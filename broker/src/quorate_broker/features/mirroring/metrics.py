@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -11,7 +12,6 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from quorate_broker.core.metadata.image import Image, Topic
 from quorate_broker.core.metadata.mirrors import State, TopicMirror
 from quorate_broker.features.mirroring.rules.shapes import SkippedTopic
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_broker.features.mirroring.rules.progress import Progress

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 
 from quorate_broker.features.processors.records import Record
 from quorate_broker.features.processors.results import Failure
 from quorate_broker.interfaces.client.gateway import Partition, Positions
 from quorate_broker.interfaces.client.reader import Fetched
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_BYTES = 12 << 20
 

@@ -7,9 +7,9 @@ import dataclasses
 import pathlib
 import re
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.interfaces.admin.flanking.processor_status import MAX_TOPICS, NAME
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_BACKOFF_MS = 60_000
 _FUNCTION = re.compile(r"(?=.{,200}$)[A-Za-z_][\w.]*:[A-Za-z_]\w*")

@@ -6,13 +6,13 @@ This module does no I/O. Read next: `function_host`, which makes the calls.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 import msgspec
 
 from quorate_broker.features.processors.options import MAX_BACKOFF_MS, Options
 from quorate_broker.features.processors.records import Headers, LongNumber, Output, Record
 from quorate_broker.interfaces.admin.flanking.processor_status import Reason
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_RECORD_BYTES = 1_000_000
 """A record of this size fits into a batch of the default `max.message.bytes`."""

@@ -11,6 +11,7 @@ from __future__ import annotations
 import collections
 import itertools
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.wire import records
 from quorate_broker.features.processors import results
@@ -24,7 +25,6 @@ from quorate_broker.interfaces.client.gateway import Gateway, Partition
 from quorate_broker.interfaces.client.partitioner import partition_for_key
 from quorate_broker.interfaces.client.producer import Producer
 from quorate_broker.interfaces.client.transaction import TransactionalProducer
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 
 

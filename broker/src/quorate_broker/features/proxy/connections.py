@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.features.proxy.client_tls import ClientTls
 from quorate_broker.interfaces.client import connection
@@ -22,7 +22,6 @@ from quorate_broker.interfaces.client.network import Dialer, NetworkTransport
 from quorate_broker.interfaces.client.sign_in import Credential
 from quorate_broker.shared import config
 from quorate_broker.shared.config.network import parse_address
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_SIGN_INS = 50
 """The maximum number of concurrent authentications across all users. The limit exists because

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 import msgspec
@@ -11,7 +12,6 @@ import msgspec
 from quorate_broker.core.security.principal import Client
 from quorate_broker.core.wire.records import Headers
 from quorate_broker.features.proxy.produce.producers import Producer
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 
 MAX_HEADERS = 100

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import collections
 import hmac
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.security.principal import Principal
 from quorate_broker.core.security.sasl import (
@@ -31,7 +31,6 @@ from quorate_broker.features.proxy.remote import RemotePort
 from quorate_broker.interfaces.client.sign_in import Credential
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 
 MAX_USERS = 200

@@ -6,6 +6,7 @@ Read next: `produce.schema_format`, `registry.decoding`.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from starlette.requests import Request
 
@@ -14,7 +15,6 @@ from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.decoding import RecordDecoder
 from quorate_broker.features.registry.entry import Loader
 from quorate_broker.features.registry.schemas.engine import SchemaEngine
-from quorate_broker.shared.data_classes import dataclass
 
 DISABLED = (
     "this format needs the schema registry, which is disabled: set registry.enable to true, or "

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Protocol
 
 import msgspec
 
 from quorate_broker.core.security.principal import UNKNOWN, Client
 from quorate_broker.features.registry.errors import RegistryError
-from quorate_broker.shared.data_classes import dataclass
 
 MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 

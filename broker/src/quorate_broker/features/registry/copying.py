@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import graphlib
 from collections.abc import Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -19,7 +19,6 @@ from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.errors import RegistryError
 from quorate_broker.features.registry.inventory import Inventory
 from quorate_broker.features.registry.records import Config, Mode, SchemaValue
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 ADVICE = (

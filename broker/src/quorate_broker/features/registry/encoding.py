@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from quorate_broker.features.registry.client import Found, RegistryClient
 from quorate_broker.features.registry.schemas import framing
 from quorate_broker.features.registry.schemas.engine import SchemaEngine
 from quorate_broker.features.registry.schemas.model import Failure, SchemaType
-from quorate_broker.shared.data_classes import dataclass
 
 
 async def look_up(client: RegistryClient, own_subject: str, text: str) -> Found:

@@ -6,12 +6,11 @@ import collections
 import contextlib
 import functools
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.security.principal import Client
 from quorate_broker.shared import config
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from starlette.applications import Starlette

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 import msgspec
@@ -18,7 +18,6 @@ from quorate_broker.features.registry import errors, names
 from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.errors import RegistryError
 from quorate_broker.features.registry.records import Config, SchemaValue
-from quorate_broker.shared.data_classes import dataclass
 
 T = TypeVar("T")
 Ids = set[tuple[str, int, int, bool]]

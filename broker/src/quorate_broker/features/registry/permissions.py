@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.security.acls import SUBJECT_PREFIX
 from quorate_broker.core.security.principal import (
     CLUSTER_NAME,
@@ -11,7 +13,6 @@ from quorate_broker.core.security.principal import (
     ResourceType,
 )
 from quorate_broker.features.registry.errors import Code, RegistryError
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 
 import msgspec
 
@@ -35,7 +36,6 @@ from quorate_broker.features.registry.store import Position, SchemaLog, Store
 from quorate_broker.features.registry.throttling import Meter
 from quorate_broker.shared import config, silence
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 
 LEASE_MS = 50
 LEASE_EXPIRY_S = 0.06

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import math
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from quorate_broker.core.quotas.quota_manager import QuotaManager
 from quorate_broker.core.quotas.quotas import (
@@ -20,7 +21,6 @@ from quorate_broker.core.quotas.quotas import (
 from quorate_broker.features.registry.calls import Reply
 from quorate_broker.features.registry.errors import RegistryError
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_WAIT_MS = 10_000
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.wire.records import Record
@@ -12,7 +13,6 @@ from quorate_broker.features.registry import decoding
 from quorate_broker.features.search import keys
 from quorate_broker.features.search.terms import Term
 from quorate_broker.features.search.worker import SearchError, SearchWorker
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_CONDITION_CHARACTERS = 4_096
 MAX_EVALUATED_BYTES = 4 << 20

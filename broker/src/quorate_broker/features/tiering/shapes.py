@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import TypedDict
-
-from quorate_broker.shared.data_classes import dataclass
 
 
 class TierSizes(TypedDict):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from quorate_broker.features.registry import parsing
@@ -14,7 +15,6 @@ from quorate_broker.features.registry.schemas.model import InvalidSchemaError, S
 from quorate_broker.features.registry.state import State
 from quorate_broker.features.validation.subjects import RecordNames
 from quorate_broker.shared import native
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_native import SchemaTable

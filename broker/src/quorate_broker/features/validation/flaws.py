@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import enum
+from dataclasses import dataclass
 
 from quorate_broker.runtime import refusals
-from quorate_broker.shared.data_classes import dataclass
 
 PARTS = ("key", "value")
 

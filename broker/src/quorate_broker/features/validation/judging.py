@@ -12,6 +12,7 @@ from __future__ import annotations
 import collections
 import contextlib
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from quorate_broker.features.registry.schemas.engine import SchemaEngine
 from quorate_broker.features.registry.schemas.model import (
@@ -27,7 +28,6 @@ from quorate_broker.features.validation.flaws import Flaw, Reason, UnavailableEr
 from quorate_broker.features.validation.items import LATEST, Item, Name
 from quorate_broker.features.validation.reading import Reader
 from quorate_broker.features.validation.topic_check import Key, Known, TopicCheck
-from quorate_broker.shared.data_classes import dataclass
 
 THREAD_STEPS = 20_000_000
 """The steps of one walk in a thread, which take at most a few tenths of a second."""

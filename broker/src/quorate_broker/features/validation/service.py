@@ -8,7 +8,7 @@ import contextlib
 import functools
 import uuid
 from collections.abc import Callable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.metadata.image import Topic
@@ -34,7 +34,6 @@ from quorate_broker.features.validation.topic_check import TopicCheck
 from quorate_broker.interfaces.kafka.produce.record_check import Delivery, Objection
 from quorate_broker.runtime import refusals
 from quorate_broker.shared import pacing, waiting
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:

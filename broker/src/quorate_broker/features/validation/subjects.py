@@ -7,6 +7,7 @@ counts, because producers may still use it, but it is never the latest one.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.metadata.topics.schema_rules import Strategy
@@ -17,7 +18,6 @@ from quorate_broker.features.registry.schemas.model import Path, SchemaType
 from quorate_broker.features.registry.state import State
 from quorate_broker.features.validation.flaws import PARTS, Flaw, Reason
 from quorate_broker.features.validation.items import Name
-from quorate_broker.shared.data_classes import dataclass
 
 RecordNames = Sequence[tuple[Path, str]]
 

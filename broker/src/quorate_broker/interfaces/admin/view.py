@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 import msgspec
 
@@ -20,7 +21,6 @@ from quorate_broker.interfaces.admin.brokers.balancer_summary import BalancerSum
 from quorate_broker.interfaces.admin.brokers.replica_limit import Excess
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.interfaces.kafka.client_metrics.collector import ClientReport
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.long_passes import PassReport
 from quorate_broker.shared.loop_load import LoadReport
 from quorate_broker.shared.tcp.reloading import LoadedFile

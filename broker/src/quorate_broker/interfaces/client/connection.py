@@ -12,6 +12,7 @@ import math
 import ssl
 import struct
 from collections import deque
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.core.wire import frames
@@ -20,7 +21,6 @@ from quorate_broker.core.wire.messages import api_versions
 from quorate_broker.interfaces.client import versions
 from quorate_broker.interfaces.client.address import Address
 from quorate_broker.shared import silence
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.tcp import traffic, writing
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Sequence
+from dataclasses import dataclass
 from typing import Any, Protocol, TypeVar
 
 from quorate_broker.core.security.sasl import AuthenticationFailed
@@ -31,7 +32,6 @@ from quorate_broker.interfaces.client.gateway import (
 )
 from quorate_broker.interfaces.client.offsets import Committer
 from quorate_broker.shared import waiting
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 T = TypeVar("T")

@@ -8,10 +8,10 @@ from __future__ import annotations
 import enum
 import uuid
 from collections.abc import Callable, Collection
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.interfaces.client.gateway import Topic
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Kind(enum.Enum):

@@ -8,6 +8,7 @@ Read next: `jobs`.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.groups.share import dead_letters, redriven
@@ -17,7 +18,6 @@ from quorate_broker.core.groups.share.summary import Stored
 from quorate_broker.core.wire import records
 from quorate_broker.interfaces.client import chosen_records, jobs, offsets
 from quorate_broker.interfaces.client.gateway import Gateway, Partition
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_JOBS = 100_000
 """The most jobs in one list."""

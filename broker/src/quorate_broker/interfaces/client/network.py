@@ -12,7 +12,7 @@ import contextlib
 import itertools
 import random
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 from quorate_broker.core.security.sasl import AuthenticationFailed
@@ -29,7 +29,6 @@ from quorate_broker.interfaces.client.connection import KafkaConnection
 from quorate_broker.interfaces.client.gateway import ANY_BROKER
 from quorate_broker.interfaces.client.tokens import Tokens
 from quorate_broker.shared import silence
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 NEXT_ADDRESS_S = 0.5

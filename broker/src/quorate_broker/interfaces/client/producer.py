@@ -6,6 +6,7 @@ import asyncio
 import collections
 import itertools
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.partition.admission import RejectedRecords
 from quorate_broker.core.wire import batch
@@ -19,7 +20,6 @@ from quorate_broker.interfaces.client.gateway import (
     is_temporary,
     to_code,
 )
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 TIMEOUT_MS = 10_000

@@ -15,6 +15,7 @@ import uuid
 import zlib
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.groups.share import dead_letters, redriven, summary
@@ -23,7 +24,6 @@ from quorate_broker.core.wire.messages import share_fetch
 from quorate_broker.interfaces.client import chosen_records, configs, offsets
 from quorate_broker.interfaces.client.gateway import Gateway, NotFound, Partition, check, to_code
 from quorate_broker.shared.config.group_configs import DEAD_LETTER_TOPIC
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.text import counted
 

@@ -11,11 +11,10 @@ import concurrent.futures
 import contextlib
 import threading
 from collections.abc import Awaitable, Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TypeVar
 
 from quorate_broker.core.security.sasl import AuthenticationFailed, CheckToken
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 T = TypeVar("T")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
 from quorate_broker.core.metadata import commands
@@ -16,7 +17,6 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.security import audit
 from quorate_broker.core.security.principal import Client
 from quorate_broker.interfaces.kafka import metadata_commands
-from quorate_broker.shared.data_classes import dataclass
 
 R = TypeVar("R")
 

@@ -8,10 +8,11 @@ requests that an older broker does not support. Next: `api_versions`.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.settings import features
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,11 +19,11 @@ import asyncio
 import uuid
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from quorate_broker.core.log.remote_log import RemoteReads
 from quorate_broker.core.security.principal import UNKNOWN, Authorizer, Client
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_native import SchemaCheck

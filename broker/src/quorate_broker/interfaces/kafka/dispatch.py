@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Protocol, TypeVar, cast
 
 from quorate_broker.core.wire.apis import ApiKey
@@ -86,7 +87,6 @@ from quorate_broker.interfaces.kafka.transactions import (
     txn_offset_commit,
     write_txn_markers,
 )
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 
 Request_contra = TypeVar("Request_contra", contravariant=True)

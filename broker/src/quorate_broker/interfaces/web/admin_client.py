@@ -18,10 +18,8 @@ import socket
 import ssl
 import time
 import urllib.parse
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
-
-from quorate_broker.shared.data_classes import dataclass
 
 RESPONSE_TIMEOUT_S: Final = 60.0
 REPEAT_S: Final = 60.0

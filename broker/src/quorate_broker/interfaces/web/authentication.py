@@ -14,6 +14,7 @@ import asyncio
 import base64
 import binascii
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from starlette.middleware import Middleware
 from starlette.responses import Response
@@ -29,7 +30,6 @@ from quorate_broker.core.security.sasl import (
     CredentialChecker,
     Identity,
 )
-from quorate_broker.shared.data_classes import dataclass
 
 OPEN_PATHS = frozenset({"/v1/status/ready", "/status/ready"})
 MAX_HEADER_BYTES = 16 * 1024

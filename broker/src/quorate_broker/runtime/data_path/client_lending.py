@@ -18,6 +18,7 @@ import asyncio
 import uuid
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.core.partition.loan_spec import LeaderHint
@@ -40,7 +41,6 @@ from quorate_broker.runtime.data_path.leaving_partitions import LeavingPartition
 from quorate_broker.runtime.data_path.offset_lending import OffsetLending
 from quorate_broker.runtime.data_path.python_requests import TRAFFIC, Reason, find_reason
 from quorate_broker.shared import native
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.loop_load import Traffic
 from quorate_broker.shared.tcp.tls import TlsConnection
 

@@ -24,6 +24,7 @@ import contextlib
 import itertools
 import uuid
 from collections.abc import Awaitable, Callable, Sequence, Set
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
@@ -47,7 +48,6 @@ from quorate_broker.runtime.coordinators.transaction_messages import (
     Write,
 )
 from quorate_broker.shared.bounded_map import BoundedMap
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:

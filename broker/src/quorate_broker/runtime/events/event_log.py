@@ -11,10 +11,9 @@ from __future__ import annotations
 import enum
 import logging
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 
 log = logging.getLogger("quorate_broker.node.events.event_log")

@@ -12,13 +12,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.runtime.events.event_log import LINES, WINDOW_MS, EventLog, Kind
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 
 log = logging.getLogger("quorate_broker.node.events.partition_events")

@@ -17,11 +17,11 @@ import dataclasses
 import logging
 import pathlib
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata.image import BrokerRegistration
 from quorate_broker.core.metadata.records import Endpoint
 from quorate_broker.shared import config
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.pod_info")
 

@@ -10,7 +10,7 @@ import asyncio
 import functools
 import logging
 from collections.abc import Callable, Collection
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
@@ -21,7 +21,6 @@ from quorate_broker.core.log.progress import STOPPED, Position, Report, Rest
 from quorate_broker.core.metadata.records import Start
 from quorate_broker.runtime.membership.log_positions import LogPositions
 from quorate_broker.runtime.storage.disks import Disks
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.membership.progress_keeper")
 

@@ -17,6 +17,7 @@ import functools
 import logging
 import random
 from collections.abc import Callable, Collection
+from dataclasses import dataclass
 from typing import Any, TypeVar, cast
 
 import msgspec
@@ -38,7 +39,6 @@ from quorate_broker.runtime.metadata.metadata_snapshots import MetadataSnapshots
 from quorate_broker.shared import config, waiting
 from quorate_broker.shared.clock import new_uuid
 from quorate_broker.shared.cluster_clock import ClusterClock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.metadata.controller")

@@ -9,13 +9,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.errors import ReadError
 from quorate_broker.core.log.recovery.salvage import Salvage
 from quorate_broker.core.partition.lost_markers import LostMarkers
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.replicas.damaged_logs")
 

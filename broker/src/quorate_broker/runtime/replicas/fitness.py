@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.partition.replica_state import ReplicaState
 from quorate_broker.runtime.replicas.leaders import Leaders
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Fitness(enum.IntEnum):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from dataclasses import dataclass
 
 import msgspec
 
@@ -20,7 +21,6 @@ from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.replica_manager import group_name
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 METHOD = "produce"

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import logging
 import uuid
+from dataclasses import dataclass
 
 from quorate_broker.core import trust
 from quorate_broker.core.log.batched_sync import Steps
@@ -30,7 +31,6 @@ from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.core.raft.settings import RaftSettings
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.replicas.opening")
 

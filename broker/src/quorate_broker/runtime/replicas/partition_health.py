@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from quorate_broker.core.metadata.image import PartitionInfo, Topic
@@ -21,7 +22,6 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config import Settings
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.restart_limits import RESTARTS
 
 MANY_PARTITIONS = 16

@@ -17,7 +17,7 @@ import logging
 import random
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from quorate_broker.core.log import retired
@@ -54,7 +54,6 @@ from quorate_broker.runtime.replicas.scheduler import Scheduler
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import waiting
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.replicas.replica_manager")
 

@@ -6,7 +6,7 @@ retired/. Read next: `damaged_logs`, and `quorum_recovery`, which chooses betwee
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from quorate_broker.core.log.errors import UnreadableError
@@ -22,7 +22,6 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas import borrowing, group_names
 from quorate_broker.runtime.replicas.damaged_logs import Plan
 from quorate_broker.runtime.replicas.replica_recovery import is_damage
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_HOLES = 100

@@ -6,6 +6,7 @@ Read next: `config.settings`.
 from __future__ import annotations
 
 import dataclasses
+from dataclasses import dataclass
 
 from quorate_broker.core.groups.group_settings import ConsumerSettings, GroupSettings, ShareSettings
 from quorate_broker.core.log.compaction.cleaner import CleanerPolicy
@@ -17,7 +18,6 @@ from quorate_broker.core.transactions.transaction_settings import TransactionSet
 from quorate_broker.core.wire import batch
 from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.shared import config, native
-from quorate_broker.shared.data_classes import dataclass
 
 SNAPSHOTS_PER_SEGMENT = 4
 """The size of a metadata log segment, as a multiple of the bytes between two snapshots. A segment

@@ -5,10 +5,8 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
-
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
 from quorate_broker.core.groups import group_memory
@@ -23,7 +24,6 @@ from quorate_broker.interfaces.kafka.fetch import fetch_sessions
 from quorate_broker.interfaces.net.peers import pace
 from quorate_broker.shared import portability
 from quorate_broker.shared.config import Settings
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp import tls
 
 BASE_BYTES = 96 << 20

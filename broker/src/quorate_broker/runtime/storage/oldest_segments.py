@@ -13,8 +13,7 @@ never deleted. Read next: `space_reclaimer`, which calls this module.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,6 +25,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 from collections.abc import Callable, Container, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.shared.config.compatibility import accepted, kafka_settings
@@ -34,7 +35,6 @@ from quorate_broker.shared.config.loading.complete import cross_problems
 from quorate_broker.shared.config.loading.load import nearest
 from quorate_broker.shared.config.setting import Scope, Setting
 from quorate_broker.shared.config.settings import SETTINGS, Settings
-from quorate_broker.shared.data_classes import dataclass
 
 Texts = Mapping[str, str]
 """The values of the settings that were set, as text, under their Kafka names."""

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from quorate_broker.shared.config.dynamic_config import text_of
 from quorate_broker.shared.config.setting import Setting
 from quorate_broker.shared.config.settings import SETTINGS
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ import dataclasses
 import difflib
 import re
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 
 from quorate_broker.shared.config.compatibility import mapping_rules
 from quorate_broker.shared.config.network import WILDCARD_HOSTS, Address, bare, fill, parse_address
@@ -24,7 +25,6 @@ from quorate_broker.shared.config.tls_files import (
     TlsFiles,
     is_version_list,
 )
-from quorate_broker.shared.data_classes import dataclass
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER")

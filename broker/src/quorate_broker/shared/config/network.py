@@ -7,8 +7,7 @@ broker's node id and RPC address. Read next: `listeners`.
 from __future__ import annotations
 
 import re
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 WILDCARD_HOSTS = frozenset({"0.0.0.0", "::", ""})
 SEED = re.compile(r"(?P<id>[0-9]{1,9})@(?P<address>.+)")

@@ -11,9 +11,9 @@ import enum
 import functools
 import sys
 import tomllib
+from dataclasses import dataclass
 
 from quorate_broker.shared.config import listeners, network
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_INT64 = (1 << 63) - 1
 LEVELS = ("debug", "info", "warning", "error")

@@ -10,6 +10,7 @@ Read next: `load`, then `dynamic_config`.
 from __future__ import annotations
 
 import dataclasses
+from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from quorate_broker.shared.config.definitions.balancer_settings import BalancerSettings
@@ -29,7 +30,6 @@ from quorate_broker.shared.config.definitions.transaction_settings import Transa
 from quorate_broker.shared.config.network import WILDCARD_HOSTS, Address, bare, parse_address
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Scope, Setting
 from quorate_broker.shared.config.tls_files import TlsFiles
-from quorate_broker.shared.data_classes import dataclass
 
 RACK_AWARE = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 REPLICA_SELECTORS = ("org.apache.kafka.common.replica.LeaderSelector", RACK_AWARE)

@@ -8,8 +8,7 @@ default, because a cloud client without keys would contact the cloud's metadata 
 from __future__ import annotations
 
 import re
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 CREDENTIAL_SOURCES = ("files", "environment", "workload-identity")
 DEFAULT_TIMEOUT_MS = 60_000

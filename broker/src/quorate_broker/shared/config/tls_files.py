@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.shared.config.compatibility import mapping_rules
-from quorate_broker.shared.data_classes import dataclass
 
 CLIENT_AUTH = ("none", "requested", "required")
 TLS_VERSIONS = ("TLSv1.2", "TLSv1.3")

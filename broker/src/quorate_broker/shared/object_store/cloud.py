@@ -18,6 +18,7 @@ import datetime
 import os
 import urllib.parse
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.request import getproxies, proxy_bypass
@@ -27,7 +28,6 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from quorate_broker.shared import silence
 from quorate_broker.shared.config.store_location import StoreLocation
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.object_store import (
     client_config,
     cloud_errors,

@@ -11,11 +11,10 @@ import contextlib
 import itertools
 import re
 from collections.abc import AsyncIterator, Iterable, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from crc32c import crc32c
-
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_OBJECT_BYTES = 256 << 20
 """The maximum size of an object. Each object is written with one request, and may be read into

@@ -13,10 +13,10 @@ import hashlib
 import logging
 import os
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from quorate_broker.shared.config.tls_files import TlsFiles
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp import x509
 from quorate_broker.shared.tcp.certificates import (
     CertificateError,

@@ -12,8 +12,7 @@ from __future__ import annotations
 
 import datetime
 from collections.abc import Iterator
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 KEYWORDS = {
     "2.5.4.3": "CN",

@@ -9,8 +9,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from types import FrameType
 
-from quorate_broker.shared import data_classes
-
 
 def count_calls(work: Callable[[], object]) -> int:
     """Returns the number of calls of Python and built-in functions that `work` makes."""
@@ -27,16 +25,9 @@ def calls_by_pass() -> contextlib.AbstractContextManager[Counter[float]]:
 @contextlib.contextmanager
 def _counting(key: Callable[[], float]) -> Iterator[Counter[float]]:
     calls: Counter[float] = Counter()
-    compiling: FrameType | None = None
 
     def count(frame: FrameType, event: str, argument: object) -> None:
-        nonlocal compiling
-        if compiling is not None:
-            if frame is compiling and event == "return":
-                compiling = None
-        elif event == "call" and _completes_a_dataclass(frame):
-            compiling = frame
-        elif event.endswith("call"):
+        if event.endswith("call"):
             calls[key()] += 1
 
     before = sys.getprofile()
@@ -45,8 +36,3 @@ def _counting(key: Callable[[], float]) -> Iterator[Counter[float]]:
         yield calls
     finally:
         sys.setprofile(before)
-
-
-def _completes_a_dataclass(frame: FrameType) -> bool:
-    """That work happens once in a process, so its calls would depend on the order of the tests."""
-    return frame.f_code.co_name == "__get__" and frame.f_globals is vars(data_classes)

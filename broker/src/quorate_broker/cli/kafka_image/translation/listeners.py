@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 
 from quorate_broker.cli.kafka_image.translation.properties import Properties, normalize, split
 from quorate_broker.shared import config
 from quorate_broker.shared.config.listeners import PROTOCOLS
 from quorate_broker.shared.config.network import WILDCARD_HOSTS, bare
-from quorate_broker.shared.data_classes import dataclass
 
 _ENTRY = re.compile(r"([\w-]+)://(\[[^]]+\]|[^:/]*):([0-9]{1,5})")
 _MAP = "listener.security.protocol.map"

@@ -4,6 +4,7 @@ the controller's port carries all traffic between them. For ZooKeeper, see also 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.cli.kafka_image.translation.listeners import Listener
 from quorate_broker.cli.kafka_image.translation.properties import Container, Properties, split
@@ -11,7 +12,6 @@ from quorate_broker.cli.kafka_image.translation.tls import Tls
 from quorate_broker.shared import config
 from quorate_broker.shared.config.loading.complete import LAST_BROKER_ID
 from quorate_broker.shared.config.network import SEED
-from quorate_broker.shared.data_classes import dataclass
 
 LOOPBACK = "127.0.0.1"
 _VOTERS = "controller.quorum.voters"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import json
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.cli.kafka_image.translation import (
     bitnami,
@@ -20,7 +21,6 @@ from quorate_broker.cli.kafka_image.volumes import SUBFOLDER
 from quorate_broker.shared import config
 from quorate_broker.shared.config.compatibility import kafka_settings
 from quorate_broker.shared.config.loading.mistakes import Source
-from quorate_broker.shared.data_classes import dataclass
 
 NODE_SETTINGS = ("authorizer.", "super.users", "allow.everyone.", "sasl.oauthbearer.")
 """The beginnings of the node's settings that have the same meaning in Kafka."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.cli.kafka_image.files import BITNAMI_MOUNTED_CONFIG
 from quorate_broker.shared import config
@@ -17,7 +18,6 @@ from quorate_broker.shared.config.loading.load import (
     SERVICE_LINK_NAME,
     SERVICE_LINK_VALUE,
 )
-from quorate_broker.shared.data_classes import dataclass
 
 PREFIX = "KAFKA_"
 BITNAMI_PREFIX = "KAFKA_CFG_"

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.cli.kafka_image.translation.listeners import Listener
 from quorate_broker.cli.kafka_image.translation.properties import Container, Properties, split
 from quorate_broker.shared.config.tls_files import TLS_VERSIONS
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp import certificates, x509
 
 SECRETS = "/etc/kafka/secrets"

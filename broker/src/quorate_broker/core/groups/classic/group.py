@@ -13,13 +13,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from quorate_broker.core.groups import records
 from quorate_broker.core.groups.classic import subscription
 from quorate_broker.core.groups.classic.states import TRANSITIONS, State
 from quorate_broker.core.groups.commands import JoinedMember, JoinGroup, Protocol
 from quorate_broker.core.groups.group_memory import MEMBER_BYTES, measure_protocols
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 

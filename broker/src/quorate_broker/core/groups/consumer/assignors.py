@@ -20,9 +20,9 @@ import operator
 import uuid
 from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
+from dataclasses import dataclass
 
 from quorate_broker.core.groups.consumer.member import Partition
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

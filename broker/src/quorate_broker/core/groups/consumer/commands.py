@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from quorate_broker.core.groups.commands import GroupCommand
 from quorate_broker.core.groups.consumer.member import Member, Partition
-from quorate_broker.shared.data_classes import dataclass
 
 
 def _allow_all(topic: str) -> bool:

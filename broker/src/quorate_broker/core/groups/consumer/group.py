@@ -10,14 +10,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from quorate_broker.core.groups import group_memory
 from quorate_broker.core.groups.consumer import record_values
 from quorate_broker.core.groups.consumer.member import Interest, Member, Partition
 from quorate_broker.core.wire.messages import consumer_group_records as wire
-from quorate_broker.shared.data_classes import dataclass
 
 NEVER_MS = -(1 << 62)
 

@@ -10,10 +10,9 @@ from __future__ import annotations
 import enum
 import uuid
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.groups.commands import Protocol
-from quorate_broker.shared.data_classes import dataclass
 
 Partition = tuple[uuid.UUID, int]
 """A partition, as (topic id, partition index)."""

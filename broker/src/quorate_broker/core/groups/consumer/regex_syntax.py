@@ -18,8 +18,7 @@ import enum
 import string
 import unicodedata
 from collections.abc import Callable
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 WORD = frozenset(string.ascii_letters + string.digits + "_")
 ALPHABET = WORD | frozenset(".-")

@@ -11,6 +11,7 @@ import hashlib
 import uuid
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.groups.consumer import record_values
 from quorate_broker.core.groups.consumer.assignors import ASSIGNORS, Subscriptions
@@ -25,7 +26,6 @@ from quorate_broker.core.groups.consumer.reconciliation import Target
 from quorate_broker.core.groups.consumer.topic_regex import compile_regex
 from quorate_broker.core.groups.outcome_builder import OutcomeBuilder
 from quorate_broker.core.groups.topics import ClusterTopics
-from quorate_broker.shared.data_classes import dataclass
 
 REGEX_INTERVAL_MS = 10_000
 """When topics change, a group's regular expressions are evaluated again, but at most once in this

@@ -7,13 +7,13 @@ them and may be on a different broker than the coordinator.
 from __future__ import annotations
 
 import uuid
+from dataclasses import dataclass
 
 import msgspec
 
 from quorate_broker.core.groups.commands import CommittedOffset, GroupCommand
 from quorate_broker.core.groups.consumer.commands import ConsumerHeartbeatReply
 from quorate_broker.core.groups.consumer.member import Partition
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

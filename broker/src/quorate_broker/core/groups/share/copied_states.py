@@ -9,6 +9,7 @@ from __future__ import annotations
 import uuid
 import zlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 import msgspec
 from msgspec.structs import replace
@@ -18,7 +19,6 @@ from quorate_broker.core.groups.offsets import Offsets
 from quorate_broker.core.groups.records import OffsetValue
 from quorate_broker.core.groups.share import deliveries, redriven, schedule, stored_pages, summary
 from quorate_broker.core.groups.share.stored_pages import Pages, SharePartitionKey, StoredPages
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_REPLY_BYTES = 512 << 10
 """The limit for the pages in one reply. The reader stores them in one batch."""

@@ -6,6 +6,7 @@ changes. Next: `manager`.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.core.groups import group_memory
@@ -14,7 +15,6 @@ from quorate_broker.core.groups.share import added_partitions
 from quorate_broker.core.wire import batch, codec
 from quorate_broker.core.wire.messages import group_records
 from quorate_broker.core.wire.messages import share_group_records as wire
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

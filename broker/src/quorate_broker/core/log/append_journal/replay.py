@@ -11,7 +11,7 @@ import errno
 import itertools
 import logging
 from contextlib import ExitStack, suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.log.append_journal import blocks
 from quorate_broker.core.log.append_journal.blocks import Block, Record
@@ -21,7 +21,6 @@ from quorate_broker.core.log.recovery import distrust
 from quorate_broker.core.log.recovery.scan import data_end
 from quorate_broker.core.log.segments.files import opened
 from quorate_broker.core.log.suspicion import Suspicion
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.log.append_journal.replay")
 

@@ -35,6 +35,7 @@ import contextlib
 import itertools
 from collections import deque
 from collections.abc import Callable, Generator
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.log.compaction import compactor as compactors
@@ -49,7 +50,6 @@ from quorate_broker.core.log.segments.cleaner_files import CleanedSegment
 from quorate_broker.core.log.segments.cleaner_files import CleanerResult as CleanerResult
 from quorate_broker.core.log.segments.layout import Segment
 from quorate_broker.core.log.segments.terms import TermTable
-from quorate_broker.shared.data_classes import dataclass
 
 FOREVER_MS = 2**63 - 1
 MAX_TRANSACTIONS = 200_000

@@ -27,7 +27,7 @@ nothing.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from quorate_broker.core.log.compaction.cleaner_keys import KeyMap
 from quorate_broker.core.log.compaction.cleaner_survey import (
@@ -41,7 +41,6 @@ from quorate_broker.core.log.compaction.cleaner_survey import (
 from quorate_broker.core.log.segments.cleaner_files import NO_PURGE_MS
 from quorate_broker.core.wire import batch, compacted
 from quorate_broker.core.wire.batch import BatchHeader, Record
-from quorate_broker.shared.data_classes import dataclass
 
 _LEAST_TIME = -(1 << 61)
 _GREATEST_TIME = 1 << 61

@@ -8,10 +8,10 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.log.disk import Disk, Unsynced
 from quorate_broker.core.log.disk_layers.layer import DiskLayer
-from quorate_broker.shared.data_classes import dataclass
 
 SLOW_MS = 1_000
 """A sync that takes this long is reported as slow. etcd uses the same threshold."""

@@ -27,6 +27,7 @@ import errno
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
+from dataclasses import dataclass
 from enum import StrEnum
 
 from msgspec import structs
@@ -58,7 +59,6 @@ from quorate_broker.core.log.segments.layout import Layout, Segment, segment_nam
 from quorate_broker.core.log.suspicion import COPIED, Suspicion
 from quorate_broker.core.wire import batch, ranges
 from quorate_broker.core.wire.batch import HEADER_SIZE
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.log.recovery.recovery")
 

@@ -22,7 +22,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections.abc import Generator, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from quorate_broker.core.log import checkpoint as checkpoints
@@ -40,7 +40,6 @@ from quorate_broker.core.log.segments.index import NO_TIME
 from quorate_broker.core.log.segments.layout import Layout, Prefix, index_name, segment_name
 from quorate_broker.core.wire import batch, compacted, ranges, transaction_marker
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
-from quorate_broker.shared.data_classes import dataclass
 
 _REWRITTEN = ".salvaged"
 _BORROWED = f".borrowed{COPY}"

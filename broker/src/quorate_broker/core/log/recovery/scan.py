@@ -8,6 +8,7 @@ by a valid batch. Read next: `recovery`, which acts on the results.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from crc32c import crc32c
 
@@ -19,7 +20,6 @@ from quorate_broker.core.log.segments.reader import (
 )
 from quorate_broker.core.wire import batch, ranges
 from quorate_broker.core.wire.batch import HEADER_SIZE, BatchHeader
-from quorate_broker.shared.data_classes import dataclass
 
 _STEP = 1 << 20
 _MIN_STEP = 16 << 10

@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from quorate_broker.core.log import checkpoint, statefile
 from quorate_broker.core.log.disk import Disk, read_expendable, read_whole
@@ -29,7 +30,6 @@ from quorate_broker.core.log.segments.files import opened
 from quorate_broker.core.log.segments.index import IndexTail, SparseIndex
 from quorate_broker.core.log.segments.layout import Segment, index_name
 from quorate_broker.core.log.segments.reader import SegmentFile, SegmentReader
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,9 +10,10 @@ segment ended. Next: `cleaner`.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.log.segments.index import SparseIndex
 from quorate_broker.core.log.segments.layout import Segment, index_name, segment_name
-from quorate_broker.shared.data_classes import dataclass
 
 CLEANED = ".cleaned"
 """The suffix that is appended to the final name of a cleaned segment or index."""

@@ -7,11 +7,11 @@ The cache and the reader of segment files both return entries. An entry may be a
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from quorate_broker.core.log.segments.layout import Segment
 from quorate_broker.core.wire import batch, ranges
 from quorate_broker.core.wire.ranges import UNLIMITED, Goal
-from quorate_broker.shared.data_classes import dataclass
 
 ENTRY_BYTES = 512
 """The memory overhead of an entry. If it were not counted, a cache of small batches would use many

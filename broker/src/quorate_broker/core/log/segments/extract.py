@@ -7,10 +7,10 @@ As with any `prefetch`, an invalid batch proves no corruption, and the extract i
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import dataclass
 
 from quorate_broker.core.log.segments.prefetch import Prefetch
 from quorate_broker.core.wire import batch
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(slots=True)

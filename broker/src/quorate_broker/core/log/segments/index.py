@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import struct
 from bisect import bisect_left
+from dataclasses import dataclass
 from functools import partial
 from operator import lt
 from typing import NamedTuple
@@ -26,7 +27,6 @@ from crc32c import crc32c
 
 from quorate_broker.core.log.disk import Buffer
 from quorate_broker.core.wire import batch, ranges
-from quorate_broker.shared.data_classes import dataclass
 
 ENTRY_SIZE = 40
 NO_TIME = -1

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from operator import attrgetter
 
 from quorate_broker.core.log.disk import Buffer
@@ -26,7 +26,6 @@ from quorate_broker.core.log.suspicion import Suspicion
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.batch import HEADER_SIZE, BatchHeader
 from quorate_broker.core.wire.ranges import UNLIMITED, Run
-from quorate_broker.shared.data_classes import dataclass
 
 _BASE_INDEX = attrgetter("base_index")
 _BASE_OFFSET = attrgetter("base_offset")

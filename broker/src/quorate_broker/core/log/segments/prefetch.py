@@ -13,7 +13,7 @@ from __future__ import annotations
 import functools
 import sys
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.log.disk import Disk, read_expendable
 from quorate_broker.core.log.errors import CorruptLogError
@@ -24,7 +24,6 @@ from quorate_broker.core.log.segments.index import DamagedIndexError, IndexTail,
 from quorate_broker.core.log.segments.layout import Segment, index_name
 from quorate_broker.core.log.segments.terms import TermTable
 from quorate_broker.core.wire.schema import Buffer
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(slots=True)

@@ -39,11 +39,11 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 import msgspec
 
 from quorate_broker.core.metadata.records import Member
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Phase(enum.StrEnum):

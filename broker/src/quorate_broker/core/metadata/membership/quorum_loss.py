@@ -23,7 +23,7 @@ from __future__ import annotations
 import enum
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -35,7 +35,6 @@ from quorate_broker.core.raft import quorum_recovery
 from quorate_broker.core.raft.membership import Membership
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.core.raft.quorum_recovery import era_of
-from quorate_broker.shared.data_classes import dataclass
 
 
 class ReplicaState(msgspec.Struct, frozen=True, array_like=True):

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 NAMED_TOPICS = 3

@@ -14,9 +14,9 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata.records import Member
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,11 +8,11 @@ define the valid settings.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.commands import ConfigChange, TopicResult
 from quorate_broker.core.metadata.topics.topics import Decision
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_NAME = 0x7FFF

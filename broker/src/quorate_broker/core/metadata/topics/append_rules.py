@@ -5,10 +5,11 @@ Read next: `kafka.produce.batch_appender`, which applies them.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.metadata.topics import schema_rules
 from quorate_broker.core.wire.limits import LIMITS
 from quorate_broker.shared import config, native
-from quorate_broker.shared.data_classes import dataclass
 
 PRODUCER = "producer"
 """The compression type that keeps batches as their producer compressed them."""

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.shared.config import TopicConfig
 from quorate_broker.shared.config.definitions import schema_checks
 from quorate_broker.shared.config.dynamic_config import text_of
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.commands import NewTopic, TopicResult
@@ -22,7 +22,6 @@ from quorate_broker.core.metadata.topics.topic_names import (
     Collisions,
 )
 from quorate_broker.shared.config import Settings
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_PARTITIONS_PER_COMMAND = 10_000

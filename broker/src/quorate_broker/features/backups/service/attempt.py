@@ -16,6 +16,7 @@ import contextlib
 import dataclasses
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -34,7 +35,6 @@ from quorate_broker.features.backups.store import progress
 from quorate_broker.interfaces.kafka.error_messages import message_of
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.replica_manager import group_name
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 
 T = TypeVar("T")

@@ -18,6 +18,7 @@ import contextlib
 import random
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
 
 from quorate_broker.features.backups.rules import formats
 from quorate_broker.features.backups.rules.formats import (
@@ -28,7 +29,6 @@ from quorate_broker.features.backups.rules.formats import (
 )
 from quorate_broker.features.backups.store import concurrently, leases, reading
 from quorate_broker.features.tiering.store import unknown_objects
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.object_store.store import (
     ObjectNotFoundError,
     ObjectStore,

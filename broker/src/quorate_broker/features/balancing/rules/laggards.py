@@ -12,10 +12,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from quorate_broker.features.balancing.rules.plan import Plan, Steps, describe_duration
 from quorate_broker.features.balancing.rules.status import Cause, Goal, Key
-from quorate_broker.shared.data_classes import dataclass
 
 RECOVERY_MS = 3 * 60_000
 """An absence ends after so long in sync, or after `balancer.broker.absence.ms` if that is less."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -27,7 +27,6 @@ from quorate_broker.features.balancing.rules.status import (
     RoomCheck,
 )
 from quorate_broker.shared.config import Settings
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 MAX_NAMED_TOPICS = 10

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starlette.exceptions import HTTPException
 
 from quorate_broker.core.metadata import commands
@@ -12,7 +14,6 @@ from quorate_broker.core.security.principal import Operation
 from quorate_broker.features.dashboard.actions.plan import Plan
 from quorate_broker.features.dashboard.user import Int32, Name, User
 from quorate_broker.interfaces.admin.view import CONTROLLER_GROUP_ID
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starlette.exceptions import HTTPException
 
 from quorate_broker.core.metadata.image import Topic
@@ -11,7 +13,6 @@ from quorate_broker.features.dashboard.user import Int32, Int64, Name, User
 from quorate_broker.features.dashboard.views import groups, jobs
 from quorate_broker.interfaces.client import offsets, redrive
 from quorate_broker.interfaces.client.gateway import Partition
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 

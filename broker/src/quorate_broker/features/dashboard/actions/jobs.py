@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from dataclasses import dataclass
 
 from starlette.exceptions import HTTPException
 
@@ -13,7 +14,6 @@ from quorate_broker.features.dashboard.user import Int32, Int64, Name, User
 from quorate_broker.features.dashboard.views.jobs import read_states
 from quorate_broker.interfaces.client import jobs
 from quorate_broker.interfaces.client.gateway import Partition
-from quorate_broker.shared.data_classes import dataclass
 
 
 @dataclass(frozen=True, slots=True)

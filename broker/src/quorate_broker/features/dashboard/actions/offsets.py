@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Literal
 
 from starlette.exceptions import HTTPException
@@ -15,7 +16,6 @@ from quorate_broker.features.dashboard.user import Int32, Int64, Name, User, che
 from quorate_broker.features.dashboard.views import groups
 from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.interfaces.client.offsets import Committer, commit
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Annotated
 
 import msgspec
@@ -26,7 +26,6 @@ from quorate_broker.interfaces.client import producer
 from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.interfaces.client.partitioner import partition_for_key
 from quorate_broker.interfaces.kafka.topics import mirrored
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 from quorate_broker.shared.text import counted
 

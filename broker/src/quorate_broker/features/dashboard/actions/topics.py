@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Annotated
 
 import msgspec
@@ -25,7 +25,6 @@ from quorate_broker.features.dashboard.wording import describe_value
 from quorate_broker.interfaces.kafka.audited import Audited
 from quorate_broker.interfaces.kafka.topics import topic_names
 from quorate_broker.shared import durations
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 SET = 0

@@ -11,6 +11,7 @@ from __future__ import annotations
 import hashlib
 import re
 import secrets
+from dataclasses import dataclass
 
 from starlette.requests import Request
 
@@ -24,7 +25,6 @@ from quorate_broker.core.security.sasl import (
     Identity,
 )
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
-from quorate_broker.shared.data_classes import dataclass
 
 PREFIX = "quorate-session-"
 SECRET_BYTES = 32

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.features.dashboard.user import Int32, Name
-from quorate_broker.shared.data_classes import dataclass
 
 Json = dict[str, Any]
 

@@ -13,6 +13,7 @@ import asyncio
 import contextlib
 import uuid
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Annotated, Literal
 
 import msgspec
@@ -32,7 +33,6 @@ from quorate_broker.features.search import export, keys
 from quorate_broker.features.search.matcher import Criteria, Matcher
 from quorate_broker.features.search.worker import SearchError
 from quorate_broker.interfaces.web import switches
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.pacing import paced
 
 MAX_BYTES = 32 << 20

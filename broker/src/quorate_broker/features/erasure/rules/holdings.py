@@ -13,6 +13,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.features.backups.rules import formats
@@ -22,7 +23,6 @@ from quorate_broker.features.erasure.rules.stored_ranges import ListedRanges, Ti
 from quorate_broker.features.erasure.shapes import HoldingKind, StoreHolding
 from quorate_broker.features.tiering.rules import keys
 from quorate_broker.interfaces.admin.shapes import format_time
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.object_store.store import StoredObject
 
 _UNOWNED: tuple[HoldingKind, ...] = ("no_backup", "no_topic", "dead_cluster")

@@ -6,12 +6,12 @@ Aborted and trimmed records count too, because they are still stored. Read next:
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
 
 from quorate_broker.core.wire import batch, compression, records
 from quorate_broker.core.wire.limits import LIMITS
 from quorate_broker.features.erasure.rules.scope import Scope, Subject
 from quorate_broker.features.erasure.shapes import KeyPlace, PlaceKind
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import counted
 
 _ORIGIN_HEADERS = ("__dlq.errors.topic", "quorate.error.topic")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 from collections.abc import Iterable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 from msgspec.structs import replace
@@ -28,7 +28,6 @@ from quorate_broker.interfaces.client import configs, offsets
 from quorate_broker.interfaces.client.gateway import DENIED, Gateway, Partition, check
 from quorate_broker.interfaces.kafka.topics import topic_names
 from quorate_broker.shared.config.definitions.topic_config import TOPIC_SETTINGS
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _NOT_AVAILABLE = (

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.metadata.producer_ids import WAY_BACK_IDS
 from quorate_broker.features.mirroring.migration.partition_log import Batch, Latest, PartitionLog
 from quorate_broker.interfaces.client.reader import Fetched
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Difference(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.wire.messages.metadata import MetadataResponseTopic
 from quorate_broker.features.mirroring.migration import lookups
@@ -11,7 +12,6 @@ from quorate_broker.features.mirroring.migration.partition_log import PartitionL
 from quorate_broker.features.mirroring.rules.shapes import TopicStatus
 from quorate_broker.interfaces.client import configs
 from quorate_broker.interfaces.client.gateway import Gateway, Partition, check
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode
 
 

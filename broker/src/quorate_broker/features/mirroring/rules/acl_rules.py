@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import bisect
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -33,7 +34,6 @@ from quorate_broker.core.security.acls import (
 )
 from quorate_broker.core.security.principal import ResourceType
 from quorate_broker.features.mirroring.rules import selection
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 

@@ -7,13 +7,12 @@ and is named only if it differs or could not be read. Read next: `source.holding
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core import inventory
 from quorate_broker.core.inventory import Fate, Kind, Way
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.features.mirroring.rules.shapes import Level, PlanFinding, Subject, shorten
-from quorate_broker.shared.data_classes import dataclass
 
 Named = dict[str, dict[str, str]]
 """The settings of each resource of one kind, by the resource's name."""

@@ -9,9 +9,8 @@ groups take turns. A promotion does not rely on this schedule, and reads all gro
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
+from dataclasses import dataclass
 from typing import NamedTuple
-
-from quorate_broker.shared.data_classes import dataclass
 
 ACTIVE_MS = 60_000
 """A group counts as active for this long after its offsets or its state have changed."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata import mirror_history
 from quorate_broker.core.metadata.image import Topic
@@ -16,7 +17,6 @@ from quorate_broker.core.metadata.mirrors import History, Mirror, PairRole, Peer
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.features.mirroring.rules import transitions
 from quorate_broker.features.mirroring.rules.source_view import SourceTopic, SourceView
-from quorate_broker.shared.data_classes import dataclass
 
 PRIMARY = PairRole.PRIMARY
 STANDBY = PairRole.STANDBY

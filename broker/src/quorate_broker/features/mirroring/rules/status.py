@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
@@ -13,7 +13,6 @@ from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import DrillEnd, Mirror, State, TopicMirror, find_remedy
 from quorate_broker.features.mirroring.rules import actions, shapes
 from quorate_broker.features.mirroring.rules.promotion import Reports
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_WARNINGS = 20
 """The limit for each subject: settings, groups and ACLs."""

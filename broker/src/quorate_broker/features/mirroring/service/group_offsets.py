@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
@@ -37,7 +37,6 @@ from quorate_broker.features.mirroring.source.source_groups import GROUPS_PER_RE
 from quorate_broker.interfaces.client.offsets import list_groups_on
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.coordinators.groups import OFFSETS_TOPIC
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 Commit = tuple[uuid.UUID, int, int, str]

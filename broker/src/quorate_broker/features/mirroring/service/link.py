@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 from collections.abc import Callable, Iterable
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
@@ -23,7 +23,6 @@ from quorate_broker.features.mirroring.rules.transitions import state_of
 from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
 from quorate_broker.features.mirroring.source import source_topics
 from quorate_broker.interfaces.client.gateway import Gateway
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 SOURCE_ERRORS = (KafkaError, AuthenticationFailed)

@@ -8,6 +8,7 @@ import itertools
 import logging
 import uuid
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
 from typing import TypeVar
 
 import msgspec
@@ -27,7 +28,6 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.coordinators.groups import OFFSETS_TOPIC
 from quorate_broker.runtime.replicas import interrupted_transactions
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.mirroring.local_cluster")

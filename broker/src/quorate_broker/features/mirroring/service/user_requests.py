@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from msgspec.structs import replace
 
@@ -28,7 +29,6 @@ from quorate_broker.features.mirroring.service.link import (
 from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
 from quorate_broker.features.mirroring.source import source_topics
 from quorate_broker.shared import silence
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 REVIEW_TIMEOUT_S = 3

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import msgspec
@@ -25,7 +25,6 @@ from quorate_broker.core.wire.messages import (
 from quorate_broker.features.mirroring.rules import selection
 from quorate_broker.interfaces.client import configs
 from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, check
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 GROUPS_PER_REQUEST = 50

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.features.proxy import payload
@@ -19,7 +20,6 @@ from quorate_broker.features.proxy.payload import Refusal
 from quorate_broker.features.proxy.reading.fetching import Access
 from quorate_broker.features.proxy.reading.service import Reading
 from quorate_broker.shared import waiting
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import KafkaError
 
 log = logging.getLogger("quorate_broker.proxy.consumers.instances")

@@ -8,6 +8,7 @@ raise Refusal.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Annotated, Literal, NamedTuple, TypeVar, cast
 
 import msgspec
@@ -16,7 +17,6 @@ from quorate_broker.features.proxy.consumers.calls import Count
 from quorate_broker.features.proxy.payload import Format, Refusal
 from quorate_broker.interfaces.client.gateway import MAX_TOPIC_NAME, Partition, Positions
 from quorate_broker.interfaces.web import json_text
-from quorate_broker.shared.data_classes import dataclass
 
 T = TypeVar("T")
 

@@ -19,7 +19,7 @@ import asyncio
 import contextlib
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -30,7 +30,6 @@ from quorate_broker.interfaces.kafka.error_messages import message_of
 from quorate_broker.runtime import refusals
 from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 WINDOW_MS = 10 * 60_000

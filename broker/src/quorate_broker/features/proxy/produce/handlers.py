@@ -13,7 +13,7 @@ import dataclasses
 import functools
 import hashlib
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 import msgspec
 from starlette.exceptions import HTTPException
@@ -39,7 +39,6 @@ from quorate_broker.features.proxy.produce.schema_format import Conversion
 from quorate_broker.features.proxy.schema_access import SchemaAccess
 from quorate_broker.interfaces.web import bodies, other_sites, switches
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Pacer
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 import enum
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.wire.records import Headers
 from quorate_broker.features.proxy.payload import Refusal
-from quorate_broker.shared.data_classes import dataclass
 
 KEY_SOURCES = ("key", "key_field", "key_header")
 NAMES = (*KEY_SOURCES, "header", "partition", "split", "dead_letter_topic")

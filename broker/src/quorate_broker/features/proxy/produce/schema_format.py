@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
 import msgspec
@@ -29,7 +29,6 @@ from quorate_broker.features.registry.schemas.model import (
     WorkerUnavailableError,
 )
 from quorate_broker.interfaces.web import json_text
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 CHUNK_RECORDS = 500

@@ -17,7 +17,7 @@ import asyncio
 import dataclasses
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.partition.admission import RejectedRecords
 from quorate_broker.core.wire import batch
@@ -25,7 +25,6 @@ from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.features.proxy.produce.producers import IdleProducers, Producer
 from quorate_broker.shared import silence
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Pacer
 

@@ -9,7 +9,7 @@ import asyncio
 import collections
 import contextlib
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 import msgspec
@@ -27,7 +27,6 @@ from quorate_broker.interfaces.net.clients import on_behalf
 from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
 from quorate_broker.shared import config
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 REQUESTS_PER_BROKER = 32

@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import functools
 from collections.abc import Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Self, cast
 
 from quorate_broker.core.wire import batch, compression, records
@@ -22,7 +22,6 @@ from quorate_broker.features.proxy.reading.rendering import Render
 from quorate_broker.features.registry import decoding
 from quorate_broker.interfaces.client.gateway import Partition, Positions, TopicIds
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_PAGE_BYTES = 4 << 20
 MIN_PAGE_BYTES = 16 << 10

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import datetime
 import re
+from dataclasses import dataclass
 from typing import Literal, TypeVar
 
 from starlette.datastructures import Headers, QueryParams
@@ -14,7 +15,6 @@ from starlette.datastructures import Headers, QueryParams
 from quorate_broker.features.proxy.payload import Format, Refusal
 from quorate_broker.features.proxy.reading import cursors, pages
 from quorate_broker.features.proxy.reading.rendering import Encoding
-from quorate_broker.shared.data_classes import dataclass
 
 T = TypeVar("T", bound=str)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from dataclasses import dataclass
 
 import msgspec
 
@@ -13,7 +14,6 @@ from quorate_broker.features.registry.errors import Code, RegistryError
 from quorate_broker.features.registry.operations.request import Request, check_size
 from quorate_broker.features.registry.records import LATEST, Config, Content, Number, Reference
 from quorate_broker.features.registry.schemas.model import Form, Schema
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Body(msgspec.Struct, frozen=True, rename="camel"):

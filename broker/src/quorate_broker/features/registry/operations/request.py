@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import TypeVar
 
 import msgspec
@@ -17,7 +18,6 @@ from quorate_broker.features.registry.permissions import Permissions
 from quorate_broker.features.registry.records import LATEST, MAX_NUMBER, Entry, Mode, Version
 from quorate_broker.features.registry.state import State
 from quorate_broker.interfaces.web import json_text
-from quorate_broker.shared.data_classes import dataclass
 
 T = TypeVar("T")
 

@@ -9,8 +9,7 @@ from __future__ import annotations
 import io
 import uuid
 from collections.abc import Iterable
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 KEY_HEADER = "__key_schema_id"
 VALUE_HEADER = "__value_schema_id"

@@ -14,6 +14,7 @@ import os
 import signal
 import socket
 import sys
+from dataclasses import dataclass
 
 import msgspec
 
@@ -24,7 +25,6 @@ from quorate_broker.features.registry.schemas.model import (
     SchemaError,
     WorkerUnavailableError,
 )
-from quorate_broker.shared.data_classes import dataclass
 
 logger = logging.getLogger("quorate_broker.schemas.worker")
 

@@ -14,10 +14,10 @@ import enum
 import functools
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Hashable
+from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from quorate_broker.shared import waiting
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_LOADING = 32

@@ -11,6 +11,7 @@ import dataclasses
 import functools
 import logging
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple, TypeVar
 
 from quorate_broker.core.log.remote_log import Span
@@ -23,7 +24,6 @@ from quorate_broker.features.tiering.rules.objects import DamagedObjectError, Ob
 from quorate_broker.shared import waiting
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 from quorate_broker.shared.object_store.store import ObjectNotFoundError, ObjectStore

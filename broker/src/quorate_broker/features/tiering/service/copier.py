@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import functools
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.log.remote_log import Aborted, RemoteLog, Span
 from quorate_broker.core.log.segments.layout import Segment
@@ -23,7 +23,6 @@ from quorate_broker.features.tiering.store import tree
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.workers import WorkQueue
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.object_store.store import ObjectStore, Piece, StoreError, put_confirmed
 
 ROUND_OBJECTS = 16

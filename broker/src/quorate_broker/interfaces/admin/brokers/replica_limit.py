@@ -7,9 +7,9 @@ follows from the restart benchmark, and `docs/reference/sizing.md` states it.
 from __future__ import annotations
 
 import collections
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_REPLICAS = 3_500
 """The number of partition replicas on one broker, including those of internal topics."""

@@ -8,10 +8,11 @@ No broker depends on flanking nodes.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 import msgspec
 
 from quorate_broker.interfaces.admin.flanking.processor_status import ProcessorStatus
-from quorate_broker.shared.data_classes import dataclass
 
 TIME_TO_LIVE_MS = 10_000
 REGISTER_INTERVAL_MS = 3_000

@@ -8,6 +8,7 @@ docs/reference/metrics.md, and every label has a limited set of values (existing
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -28,7 +29,6 @@ from quorate_broker.interfaces.admin.view import (
     TlsPort,
     TransactionReport,
 )
-from quorate_broker.shared.data_classes import dataclass
 
 QUOTA_NAMES = {
     quotas.PRODUCER_BYTE_RATE: ("kafka_server_produce", "byte_rate", "Bytes per second produced"),

@@ -14,6 +14,7 @@ import dataclasses
 import uuid
 from collections import Counter
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 
 from quorate_broker.core.wire.schema import ZERO_UUID
 from quorate_broker.interfaces.kafka.client_metrics import subscriptions
@@ -25,7 +26,6 @@ from quorate_broker.interfaces.kafka.client_metrics.subscriptions import (
 )
 from quorate_broker.shared import families
 from quorate_broker.shared.bounded_map import BoundedMap
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_CLIENTS = 16_384

@@ -13,8 +13,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 MAX_SAMPLES = 5_000
 """The limit on the samples of one client."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 import uuid
 import zlib
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from quorate_broker.interfaces.kafka.client_metrics import settings
 from quorate_broker.interfaces.kafka.client_metrics.settings import MATCH, METRICS
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.text import format_uuid
 
 Stored = Mapping[str, Mapping[str, str]]

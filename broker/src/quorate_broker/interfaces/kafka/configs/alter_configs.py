@@ -15,6 +15,7 @@ import functools
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.core.metadata import commands
@@ -33,7 +34,6 @@ from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config import SETTINGS, Scope, topic_settings
 from quorate_broker.shared.config.loading.load import OTHER_NAMES
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _TIMEOUT_MS = 10_000

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
 from quorate_broker.interfaces.kafka.client_metrics import settings as client_metrics
 from quorate_broker.shared import config
@@ -17,7 +18,6 @@ from quorate_broker.shared.config.definitions import time_units, topic_config
 from quorate_broker.shared.config.dynamic_config import is_given, text_of
 from quorate_broker.shared.config.group_configs import GROUP_CHOICES, GROUP_SETTINGS
 from quorate_broker.shared.config.setting import Kind
-from quorate_broker.shared.data_classes import dataclass
 
 
 class Resource(enum.IntEnum):

@@ -8,6 +8,7 @@ perform on the group. Next: `describe_groups`.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
 from quorate_broker.core.groups.consumer.member import Partition
@@ -18,7 +19,6 @@ from quorate_broker.interfaces.kafka.groups.consumer_heartbeat import by_topic
 from quorate_broker.interfaces.kafka.security.permissions import authorized_operations
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 

@@ -13,6 +13,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from msgspec.structs import replace
@@ -42,7 +43,6 @@ from quorate_broker.interfaces.kafka.share.state_keeper import StateKeeper
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import native
 from quorate_broker.shared.config import group_configs
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Pacer, finish, paced
 

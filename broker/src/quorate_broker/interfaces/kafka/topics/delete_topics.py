@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import uuid
 from collections import Counter
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.commands import TopicResult
@@ -20,7 +21,6 @@ from quorate_broker.interfaces.kafka.context import Call, Context
 from quorate_broker.interfaces.kafka.topics import lookup, topic_names
 from quorate_broker.interfaces.kafka.topics.mutation_quota import MutationQuota
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _BY_ID_SINCE_VERSION = 6

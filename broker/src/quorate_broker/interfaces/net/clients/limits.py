@@ -5,8 +5,9 @@ Next: `receive_buffer`, which checks the length of a frame.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.quotas.connection_rates import NO_RATE_LIMIT
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp.tls import MAX_HANDSHAKES
 
 MIN_IDLE_MS = 1_000

@@ -22,7 +22,7 @@ Read next: `peer_connections`.
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TypeVar
 
 import msgspec
@@ -32,7 +32,6 @@ from quorate_broker.core.metadata.records import Start
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.rpc import Frame
-from quorate_broker.shared.data_classes import dataclass
 
 MIN_VERSION = 1
 VERSION = 4

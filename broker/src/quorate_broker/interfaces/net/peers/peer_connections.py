@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers.conflicts import Conflict, Conflicts
@@ -18,7 +18,6 @@ from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 
 CONTROL = "control"
 BULK = "bulk"

@@ -28,12 +28,12 @@ import logging
 import re
 import ssl
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from quorate_broker.interfaces.net.peers.handshake import ANY_BROKER, BrokerName
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
 from quorate_broker.interfaces.net.rate_limited_log import RateLimitedLog
 from quorate_broker.shared.config.tls_files import TlsFiles
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp import certificates, tls, x509
 from quorate_broker.shared.tcp.certificates import CertificateError
 from quorate_broker.shared.tcp.optional_tls import OptionalTls

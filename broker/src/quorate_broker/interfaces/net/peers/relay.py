@@ -22,7 +22,7 @@ import logging
 import random
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -39,7 +39,6 @@ from quorate_broker.interfaces.net.peers.peer_connections import (
 from quorate_broker.interfaces.net.peers.peers import Handler, PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.net.peers.relay")

@@ -14,6 +14,7 @@ import asyncio
 import functools
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
 
 import msgspec
 
@@ -24,7 +25,6 @@ from quorate_broker.interfaces.net.peers.peer_connections import PeerConnection
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer, Frame, Kind, RpcProtocol
 from quorate_broker.shared import silence
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.net.peers.rpc_requests")

@@ -14,11 +14,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from quorate_broker.core.raft.window import Pressure
 from quorate_broker.interfaces.net.peers.pace import Pace
-from quorate_broker.shared.data_classes import dataclass
 from quorate_broker.shared.tcp.writing import Buffer
 
 CATCH_UP_TURNS = 8

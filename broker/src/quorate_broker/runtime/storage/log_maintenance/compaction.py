@@ -15,6 +15,7 @@ import dataclasses
 import logging
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
 from quorate_broker.core.log.compaction import cleaner
@@ -39,7 +40,6 @@ from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.config import TopicConfig
 from quorate_broker.shared.config.setting import MAX_INT64
-from quorate_broker.shared.data_classes import dataclass
 
 log = logging.getLogger("quorate_broker.node.maintenance.log_maintenance.compaction")
 

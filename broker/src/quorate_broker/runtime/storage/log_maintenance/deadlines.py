@@ -9,7 +9,7 @@ The task also reports how far each log is compacted, and which logs are overdue.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from weakref import WeakKeyDictionary
 
 from quorate_broker.core.log.compaction import cleaner, deadline
@@ -23,7 +23,6 @@ from quorate_broker.runtime.settings.component_settings import topic_cleaner
 from quorate_broker.runtime.storage.log_maintenance.compaction import LogCompaction
 from quorate_broker.runtime.storage.log_maintenance.task import CHECK_INTERVAL_S, MaintenanceTask
 from quorate_broker.shared import pacing
-from quorate_broker.shared.data_classes import dataclass
 
 CHECKS_PER_WAIT = 8
 MIN_INTERVAL_S = 0.25

@@ -10,9 +10,9 @@ Accepted values are stored like the values of other settings, but no code uses t
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Scope, Setting
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_TEXT = 1 << 20
 """The maximum length of a list of throttled replicas. It is enough for 10,000 partitions."""

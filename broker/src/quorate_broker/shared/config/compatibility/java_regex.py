@@ -12,12 +12,12 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
 import regex
 
 from quorate_broker.shared.config.compatibility import java_classes
 from quorate_broker.shared.config.compatibility.java_classes import ANY, negate
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_DEPTH = 30
 """The maximum nesting depth of groups and classes."""

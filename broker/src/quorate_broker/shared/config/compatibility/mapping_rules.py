@@ -8,9 +8,8 @@ Read next: `security.principal_rules`, which applies the rules.
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
-
-from quorate_broker.shared.data_classes import dataclass
 
 if TYPE_CHECKING:
     from quorate_broker.shared.config.compatibility.java_regex import JavaPattern

@@ -10,10 +10,10 @@ Read next: `node_settings`, `storage_settings`, `topic_config`, `settings`, in t
 from __future__ import annotations
 
 import dataclasses
+from dataclasses import dataclass
 from typing import Any, TypeVar, dataclass_transform
 
 from quorate_broker.shared.config.setting import Kind, Scope, Setting
-from quorate_broker.shared.data_classes import dataclass
 
 T = TypeVar("T")
 

@@ -11,13 +11,13 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from quorate_broker.shared.config.definitions import schema_checks
 from quorate_broker.shared.config.definitions.rows import broker, row, section, shared, string
 from quorate_broker.shared.config.definitions.storage_settings import DAY_MS
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Scope, Setting
-from quorate_broker.shared.data_classes import dataclass
 
 WEEK_MS = 7 * DAY_MS
 ACCEPTS_DEAD_LETTERS = "errors.deadletterqueue.group.enable"

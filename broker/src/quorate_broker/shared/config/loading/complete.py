@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Collection, Iterator
+from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from quorate_broker.shared.config import network, tls_files
@@ -17,7 +18,6 @@ from quorate_broker.shared.config.definitions.security_settings import split_pri
 from quorate_broker.shared.config.listeners import Listener, resolve_listener
 from quorate_broker.shared.config.loading import unused_security
 from quorate_broker.shared.config.settings import Settings
-from quorate_broker.shared.data_classes import dataclass
 
 POD_ORDINAL = re.compile(r".*-(\d{1,5})")
 POD_ADDRESS = re.compile(

@@ -15,9 +15,8 @@ import json
 import re
 import tomllib
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import NoReturn
-
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_DEPTH = 32
 _BLANK = " \t\r\xa0\u202f\u200b\ufeff"

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import enum
-
-from quorate_broker.shared.data_classes import dataclass
+from dataclasses import dataclass
 
 
 class Source(enum.IntEnum):

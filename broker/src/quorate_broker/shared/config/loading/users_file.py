@@ -13,9 +13,9 @@ import dataclasses
 import pathlib
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 
 from quorate_broker.shared.config.loading import text_file
-from quorate_broker.shared.data_classes import dataclass
 
 MAX_CHARACTERS = 64 * 1024
 _COMMENT_MARKS = ("#", ";", "//")

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from quorate_broker.shared.config import listeners
 from quorate_broker.shared.config.loading import located
 from quorate_broker.shared.config.loading.located import Fault, Node, Table
 from quorate_broker.shared.config.setting import MAX_INT64, Kind, Setting
-from quorate_broker.shared.data_classes import dataclass
 
 LISTS = (Kind.STRINGS, Kind.SEEDS, Kind.LEVELS)
 

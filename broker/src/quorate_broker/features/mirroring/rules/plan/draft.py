@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
@@ -28,7 +28,6 @@ from quorate_broker.features.mirroring.rules.shapes import (
 from quorate_broker.features.mirroring.rules.source_view import SourceView
 from quorate_broker.features.mirroring.rules.transitions import state_of
 from quorate_broker.shared.clock import MAX_CLOCK_SKEW_MS
-from quorate_broker.shared.data_classes import dataclass
 
 IN_USE_MS = 30_000
 """A topic counts as being in use for this long after its newest record. That is the default
