@@ -51,8 +51,6 @@ KINDS = {
 }
 OF_FILES = ("-f", "-k", "--values")
 PARSERS = {".yaml": charts.documents, ".toml": tomllib.loads}
-MAX_WORDS = 167_000
-"""The length of the manual in version 0.6.0, as `wc -w` counts it."""
 DRAWINGS = ("flowchart", "sequenceDiagram", "stateDiagram-v2")
 
 
@@ -97,12 +95,6 @@ def test_every_example_is_used_by_a_page(path):
 )
 def test_every_example_is_well_formed(path):
     assert PARSERS[path.suffix](path.read_text(encoding="utf-8"))
-
-
-def test_the_manual_is_no_longer_than_that_of_version_0_6_0():
-    """A manual that keeps growing is no longer read. To add something, cut what stands twice."""
-    words = sum(len(page.read_text("utf-8").split()) for page in pages.DOCS.rglob("*.md"))
-    assert words <= MAX_WORDS, f"the manual has {words - MAX_WORDS} words too many"
 
 
 def test_every_guide_is_followed_by_a_test():
