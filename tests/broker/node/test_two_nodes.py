@@ -6,7 +6,7 @@ import pytest
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.partition.replica import CorruptReplica
-from quorate_broker.runtime.replicas import quorum_recovery
+from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.harnesses.in_process_cluster import (
     cluster_with_topic,
 )

@@ -46,6 +46,7 @@ from quorate_broker.runtime.membership.peer_addresses import PeerAddresses
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
 from quorate_broker.runtime.metadata.fence import Fence
 from quorate_broker.runtime.metadata.spare import SpareMetadata
+from quorate_broker.runtime.recovery.survivors import Survivors
 from quorate_broker.runtime.replicas import offline_replicas
 from quorate_broker.runtime.replicas.fitness import Ranking
 from quorate_broker.runtime.replicas.hand_over import HandOver
@@ -54,7 +55,6 @@ from quorate_broker.runtime.replicas.liveness import Liveness
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, group_names
 from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.replicas.retired_logs import RetiredLogs
-from quorate_broker.runtime.replicas.survivors import Survivors
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.security.users import Users
 from quorate_broker.runtime.settings.config_publisher import ConfigPublisher
@@ -79,6 +79,7 @@ class Broker:
         broker = cls(resources, features, replicas, await replicas.open_metadata(founders))
         for feature in features:
             feature.join(broker.joined)
+        resources.calls.is_starting = False
         replicas.subscribe(broker)
         broker.config_publisher.subscribe(broker.context)
         broker.parts.controller.on_leading(broker._became_controller)
@@ -138,6 +139,7 @@ class Broker:
             clock,
             source,
             peers,
+            resources.calls,
             manager,
             leaders,
             controller,

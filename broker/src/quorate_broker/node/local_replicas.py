@@ -30,6 +30,7 @@ from quorate_broker.runtime.events.partition_events import PartitionEvents
 from quorate_broker.runtime.events.timeline import Timeline
 from quorate_broker.runtime.metadata import spare
 from quorate_broker.runtime.metadata.controller import MetadataGroup
+from quorate_broker.runtime.recovery.replica_recovery import ReplicaRecovery
 from quorate_broker.runtime.replicas.group_names import GroupNames
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import (
@@ -39,7 +40,6 @@ from quorate_broker.runtime.replicas.replica_manager import (
     ReplicaResources,
     ReplicaSpec,
 )
-from quorate_broker.runtime.replicas.replica_recovery import ReplicaRecovery
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.settings.component_settings import metadata_log, metadata_raft
 from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor

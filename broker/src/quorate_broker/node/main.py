@@ -35,6 +35,7 @@ from quorate_broker.core.metadata.membership.genesis import Genesis, Phase
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.core.trust import DirectoryTrust
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.tls_ports import make_https
 from quorate_broker.interfaces.web import first_use
 from quorate_broker.node import listeners
@@ -266,11 +267,12 @@ class Node:
             await self._disks.call(datadir.release_clone)
         known = await self._disks.call(lambda: cluster_memory.read(disk, datadir, settings))
         self._forming = Formation(settings, datadir, self._disks, self._random, known)
-        self._requests = PeerRequests(lambda: self.broker, self.features)
-        self._requests.register(formation.METHOD, self._forming.serve)
         me = Peer(datadir.node.node_id, datadir.node.incarnation)
         rpc = settings.rpc_advertised
         self._peers = self._security.peers = self._environment.peers(me, self)
+        self._calls = Calls(self._peers)
+        self._requests = PeerRequests(lambda: self.broker, self.features, self._calls)
+        self._requests.register(formation.METHOD, self._forming.serve)
         self._memory = cluster_memory.ClusterMemory(known, self._peers)
         self._progress = ProgressKeeper(datadir, self._timer.inner)
         address = rpc.host, rpc.port
@@ -590,6 +592,7 @@ class Node:
             self._datadir,
             self._disks,
             self._peers,
+            self._calls,
             self._memory,
             self._progress.reports,
             self._view,

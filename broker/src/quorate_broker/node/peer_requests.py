@@ -14,6 +14,7 @@ import msgspec
 
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.net.clients import on_behalf
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.node.broker import Broker
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators import (
@@ -35,14 +36,8 @@ from quorate_broker.runtime.membership import (
     reassignment_progress,
 )
 from quorate_broker.runtime.metadata import controller, metadata_propagation, metadata_quorum
-from quorate_broker.runtime.replicas import (
-    borrowing,
-    forwarded_appends,
-    leadership_transfer,
-    quorum_recovery,
-    replica_removal,
-    survivors,
-)
+from quorate_broker.runtime.recovery import borrowing, quorum_recovery, survivors
+from quorate_broker.runtime.replicas import forwarded_appends, leadership_transfer, replica_removal
 from quorate_broker.runtime.storage import disk_usage, dropped_records, read_offsets
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
@@ -151,7 +146,10 @@ name their user, and the receiver authorizes them.
 class PeerRequests:
     """Dispatches requests. `broker` returns None until the node has joined a cluster."""
 
-    def __init__(self, broker: Callable[[], Broker | None], features: Iterable[Feature]) -> None:
+    def __init__(
+        self, broker: Callable[[], Broker | None], features: Iterable[Feature], calls: Calls
+    ) -> None:
+        self._calls = calls
         self._broker = broker
         self._handlers = dict(HANDLERS)
         for feature in features:
@@ -168,7 +166,7 @@ class PeerRequests:
         """Serve a request and return the response body. Raises KafkaError."""
         handler = self._handlers.get(method)
         if handler is None:
-            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"unknown RPC method {method!r}")
+            return await self._calls.serve(method, body, bulk)
         try:
             answer = handler(Call(method, body, bulk, self._broker()))
             return answer if isinstance(answer, bytes) else await answer

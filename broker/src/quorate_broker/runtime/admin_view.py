@@ -49,7 +49,8 @@ from quorate_broker.runtime.membership import (
     proxy_addresses,
     reassignment_progress,
 )
-from quorate_broker.runtime.replicas import partition_health, quorum_recovery, refilling
+from quorate_broker.runtime.recovery import quorum_recovery
+from quorate_broker.runtime.replicas import partition_health, refilling
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.runtime.security.users import Users
 from quorate_broker.runtime.storage import disk_usage

@@ -11,6 +11,7 @@ from quorate_broker.core.partition.shared_appends import SharingHost
 from quorate_broker.core.quotas.quota_manager import QuotaManager
 from quorate_broker.interfaces.kafka.request_gate import RequestGate
 from quorate_broker.interfaces.kafka.response_memory import ResponseMemory
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.feature_ports import BackupHolds, Store
 from quorate_broker.runtime.metadata.controller import Controller
@@ -33,6 +34,7 @@ class BrokerComponents:
     clock: ClusterClock
     random: random.Random
     peers: Peers
+    calls: Calls
     replica_manager: ReplicaManager
     leaders: Leaders
     controller: Controller

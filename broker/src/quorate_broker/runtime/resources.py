@@ -10,6 +10,7 @@ from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk_layers.ballast import BallastDisk
 from quorate_broker.core.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.core.security.principal import Authorizer
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.environment import Environment
@@ -36,6 +37,7 @@ class BrokerResources:
     datadir: DataDir
     disks: Disks
     peers: Peers
+    calls: Calls
     cluster_memory: ClusterMemory
     progress_reports: Reports
     view: NodeView

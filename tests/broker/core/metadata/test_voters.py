@@ -14,7 +14,7 @@ from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.voters import Seats
 from quorate_broker.core.metadata.records import Member
-from quorate_broker.runtime.replicas import quorum_recovery
+from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster, running_cluster
 
 pytestmark = pytest.mark.virtual_time

@@ -232,7 +232,7 @@ def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
         asked = forwarded_appends.Produce(topic_id, 0, 1000, sender)
         parts = types.SimpleNamespace(controller=types.SimpleNamespace(refusal=""))
         broker = types.SimpleNamespace(context=node, parts=parts)
-        serving = peer_requests.PeerRequests(lambda: broker, ())
+        serving = peer_requests.PeerRequests(lambda: broker, (), None)
         records = memoryview(batch.build([batch.Record(None, b"x")], timestamp_ms=1))
         await serving.serve(forwarded_appends.METHOD, msgspec.msgpack.encode(asked), records)
 

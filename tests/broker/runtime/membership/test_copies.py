@@ -5,7 +5,7 @@ import pytest
 from quorate_broker.cli import recover
 from quorate_broker.core.log.datadir import MAX_START_IDS, DataDir
 from quorate_broker.interfaces.admin.brokers import recovery
-from quorate_broker.runtime.replicas import quorum_recovery
+from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.changing_disks import COMPACTED, on_disks, run
 

@@ -22,7 +22,7 @@ The argument also fails in these cases, in which the group waits for `quorum_rec
 
 Both voters must never continue alone. The caller therefore names only disks that the committed
 metadata has retired. If both are retired, the first one learns of its own retirement before that of
-the other one, and waits. Read next: `runtime.replicas.survivors`.
+the other one, and waits. Read next: `runtime.recovery.survivors`.
 """
 
 from __future__ import annotations

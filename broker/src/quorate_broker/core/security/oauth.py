@@ -17,7 +17,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from quorate_broker.core.security import membership
@@ -78,7 +78,7 @@ class TokenRules:
     clock_skew_s: int = 30
     audience_claim: str = "aud"
     """The claim that is compared with `audiences`."""
-    groups_claim: membership.Claim = membership.Claim()
+    groups_claim: membership.Claim = field(default_factory=membership.Claim)
 
 
 @dataclass(frozen=True, slots=True)

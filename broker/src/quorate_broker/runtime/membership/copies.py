@@ -6,7 +6,7 @@ was sealed by a clean stop (`log.seal`), and the cluster knows no later start
 
 Any other copy is *doubtful*, and so is an original whose copy has been in use. Its logs are suspect
 until they have caught up with their leaders (`raft.trust`). A log without other replicas cannot
-catch up, and waits for an administrator (`replicas.quorum_recovery`).
+catch up, and waits for an administrator (`recovery.quorum_recovery`).
 
 A process that starts while its broker is already running has to wait. If the running one reports no
 later position, its disk has moved here, and this process takes over when the other has ended. Any

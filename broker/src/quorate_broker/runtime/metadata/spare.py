@@ -32,7 +32,7 @@ from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft import membership
 from quorate_broker.core.wire import batch
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas.replica_recovery import is_damage
+from quorate_broker.runtime.recovery.replica_recovery import is_damage
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from quorate_broker.core.log.disk import FULL
 from quorate_broker.core.metadata.conditions import MAX_NAMED, Condition, Trouble
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.recovery.replica_recovery import is_damage
 from quorate_broker.runtime.replicas import group_names
-from quorate_broker.runtime.replicas.replica_recovery import is_damage
 
 INTERVAL_S = 0.5
 """A replica that is repaired at once is back before the first report."""

@@ -44,7 +44,7 @@ from quorate_broker.core.raft.state import FOREVER_MS
 from quorate_broker.core.raft.throttle import ReplicationThrottle
 from quorate_broker.core.raft.window import Pressure, SendWindow
 from quorate_broker.runtime.events.event_log import EventLog, Kind
-from quorate_broker.runtime.replicas.damaged_logs import DamagedLogs, Plan
+from quorate_broker.runtime.recovery.damaged_logs import DamagedLogs, Plan
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP as METADATA_GROUP
 from quorate_broker.runtime.replicas.group_names import METADATA_TOPIC as METADATA_TOPIC
 from quorate_broker.runtime.replicas.group_names import GroupNames

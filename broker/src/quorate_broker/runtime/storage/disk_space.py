@@ -21,7 +21,7 @@ offset, and that entry cannot commit before the earlier entries do.
 
 Brokers announce low disk space to each other in their periodic status messages (gossip). Kafka has
 no such protection; Redpanda rejects producers in the same way. Read next:
-`replicas.replica_recovery`, for replicas whose writes failed on a full disk.
+`recovery.replica_recovery`, for replicas whose writes failed on a full disk.
 
 With `storage.full.policy=drop-oldest`, produce requests are delayed before the reserve is reached
 (`kafka.request_gate`). While less than twice the reserve is free, the requests wait for

@@ -6,7 +6,7 @@ acknowledge records that no restart can find, and an idle replica would count as
     what is gone or too short      the broker
     the directory, or groups/      stops (`log.disk_layers.own_directory`)
     the vote or append journal     writes it anew, because it still has the content
-    the last segment of a log      treats the log as corrupt (`replicas.replica_recovery`)
+    the last segment of a log      treats the log as corrupt (`recovery.replica_recovery`)
 
 A checkpoint lists the older segments, so scrubbing and the next start find their loss.
 """

@@ -12,7 +12,7 @@ from quorate_broker.core.metadata.image import PartitionInfo
 from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.wire import batch
 from quorate_broker.node.broker import Broker
-from quorate_broker.runtime.replicas import quorum_recovery
+from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.object_store.retrying import RetryingStore

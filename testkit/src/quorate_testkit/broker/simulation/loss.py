@@ -49,7 +49,7 @@ def lose(world: World, controller: Controller, survivors: list[Host]) -> None:
 
 
 def go_on(world: World, survivors: list[Host]) -> None:
-    """Recovers the group's quorum, as `runtime.replicas.quorum_recovery` does."""
+    """Recovers the group's quorum, as `runtime.recovery.quorum_recovery` does."""
     left = {host.peer: host.process for host in survivors if host.process is not None}
     outlook = quorum_loss.assess_group({peer: _held(process) for peer, process in left.items()})
     must(

@@ -14,7 +14,7 @@ A `complete` or `incomplete` group is recovered from the replica with the highes
 index); `raft.quorum_recovery` explains why. A log in a broker's folder retired/ is used if it has
 more than every replica, and so are the intact batches of a damaged log. An unreachable broker might
 be only temporarily down, so recovery is refused until that broker answers or a user declares its
-disk lost. Read next: `runtime.replicas.quorum_recovery`, which collects the reports and carries out
+disk lost. Read next: `runtime.recovery.quorum_recovery`, which collects the reports and carries out
 the result.
 """
 

@@ -2,7 +2,7 @@
 
 A recovery makes one replica the only voter without asking the others. If that replica's disk is
 lost before they hear from it, their logs look complete. The metadata therefore records a recovery
-before it begins. Read next: `runtime.replicas.survivors`.
+before it begins. Read next: `runtime.recovery.survivors`.
 """
 
 from __future__ import annotations

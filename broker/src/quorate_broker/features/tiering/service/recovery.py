@@ -3,7 +3,7 @@
 If the store has newer records than the surviving replica, or no replica has survived, the log
 begins anew after the last record in the store. Reading many objects takes longer than a request
 may, so a rebuild runs in the background, and a later pass of the recovery collects its result.
-Read next: `tiering.store.rebuilding` and `runtime.replicas.quorum_recovery`.
+Read next: `tiering.store.rebuilding` and `runtime.recovery.quorum_recovery`.
 """
 
 from __future__ import annotations

@@ -27,7 +27,11 @@ from quorate_broker.interfaces.net.peers.rpc import Buffer
 REQUEST_TIMEOUT_MS = 5_000
 
 
-class PeerLost(Exception):
+class NoResponse(Exception):
+    """A request got no response. The peer may or may not have served it."""
+
+
+class PeerLost(NoResponse):
     """The peer is not connected, or disconnected before it responded."""
 
 

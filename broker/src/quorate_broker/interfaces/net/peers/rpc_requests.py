@@ -22,7 +22,7 @@ from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.handshake import decode
 from quorate_broker.interfaces.net.peers.peer_connections import PeerConnection
-from quorate_broker.interfaces.net.peers.peers import PeerLost
+from quorate_broker.interfaces.net.peers.peers import NoResponse, PeerLost
 from quorate_broker.interfaces.net.peers.rpc import Buffer, Frame, Kind, RpcProtocol
 from quorate_broker.shared import silence
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -201,7 +201,7 @@ class RpcServer:
             body = await self._serve_request(sender, request.method, request.body, frame.bulk)
         except KafkaError as error:
             return _failed(error.code, error.message)
-        except (PeerLost, TimeoutError) as error:
+        except (NoResponse, TimeoutError) as error:
             return _failed(ErrorCode.REQUEST_TIMED_OUT, str(error))
         except Exception:  # as with clients, one failed request must not stop the broker
             log.exception("Request %s of broker %d failed", request.method, sender.node_id)

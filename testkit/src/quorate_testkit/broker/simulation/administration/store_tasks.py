@@ -14,7 +14,7 @@ from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.partition.partition import Partition as Replica
 from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas import quorum_recovery
+from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.harnesses.lying_store import DAMAGED_WRITE, LIES
 from quorate_testkit.broker.simulation.administration.administrator import Administrator, Task

@@ -7,7 +7,7 @@ import pytest
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.raft.quorum_recovery import era_of
-from quorate_broker.runtime.replicas import quorum_recovery
+from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.harnesses.changing_disks import Site, on_disks, run
 from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.waiting import holds

@@ -13,7 +13,7 @@ import pytest
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.runtime.events.event_log import EventLog
-from quorate_broker.runtime.replicas.replica_recovery import (
+from quorate_broker.runtime.recovery.replica_recovery import (
     MAX_PAUSE_MS,
     MIN_REFILL_INTERVAL_MS,
     ReplicaRecovery,

@@ -19,9 +19,10 @@ from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.raft import membership
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas import borrowing, group_names
-from quorate_broker.runtime.replicas.damaged_logs import Plan
-from quorate_broker.runtime.replicas.replica_recovery import is_damage
+from quorate_broker.runtime.recovery import borrowing
+from quorate_broker.runtime.recovery.damaged_logs import Plan
+from quorate_broker.runtime.recovery.replica_recovery import is_damage
+from quorate_broker.runtime.replicas import group_names
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_HOLES = 100

@@ -10,7 +10,7 @@ from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.wire import batch, transaction_marker
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.admin.brokers import recovery
-from quorate_broker.runtime.replicas import damaged_logs, quorum_recovery
+from quorate_broker.runtime.recovery import damaged_logs, quorum_recovery
 from quorate_testkit.broker.harnesses.changing_disks import Site, run
 
 VALUES = [b"%d" % number * 600 for number in range(8)]

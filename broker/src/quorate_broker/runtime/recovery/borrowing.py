@@ -19,7 +19,7 @@ from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.recovery import intact_batches
 from quorate_broker.core.log.recovery.intact_batches import Bookmark
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas.damaged_logs import SURVEY_BYTES, Plan
+from quorate_broker.runtime.recovery.damaged_logs import SURVEY_BYTES, Plan
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.replicas.borrowing")

@@ -63,9 +63,9 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.fencing import Fencing
 from quorate_broker.runtime.events.event_log import Kind
 from quorate_broker.runtime.membership import formation
-from quorate_broker.runtime.replicas import salvaging
+from quorate_broker.runtime.recovery import salvaging
+from quorate_broker.runtime.recovery.replica_recovery import is_damage
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, group_name
-from quorate_broker.runtime.replicas.replica_recovery import is_damage
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 

@@ -15,7 +15,7 @@ from quorate_broker.core.metadata.records import FEATURE_LEVEL, Member
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.membership import formation
-from quorate_broker.runtime.replicas import quorum_recovery
+from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.harnesses.in_process_cluster import (
     End,

@@ -1,0 +1,1 @@
+"""Continues partitions and the metadata after damage, or after the loss of a majority."""
