@@ -224,7 +224,7 @@ class Borrower:
         """Returns the new questions. Answer each one with `permit` or `revoke`."""
 
     def permit(self, client: int, permit: object) -> None:
-        """Continues with the client's request, with a `data_path.transaction_lending.Permit`."""
+        """Continues with the client's request, with a `coordinators.transaction_lending.Permit`."""
 
     def answer_forwarded(self, client: int, frame: bytes) -> None:
         """Responds to the client's request in `Received.frames`. Its later requests then go on."""

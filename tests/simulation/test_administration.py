@@ -19,10 +19,10 @@ from quorate_broker.interfaces.admin.findings import reported, rules
 from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.interfaces.net.peers.peer_connections import PeerRegistry
+from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
 from quorate_broker.runtime.membership import memory
 from quorate_broker.runtime.recovery.replica_recovery import ReplicaRecovery
 from quorate_broker.runtime.replicas.refilling import Refill
-from quorate_broker.runtime.storage.space_reclaimer import SpaceReclaimer
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.broker.simulation import layers

@@ -20,8 +20,8 @@ from quorate_broker.features.registry.errors import Code, RegistryError
 from quorate_broker.interfaces.client import jobs, redrive
 from quorate_broker.runtime.coordinators.fencing import Fencing
 from quorate_broker.runtime.coordinators.owed_markers import Predecessors
+from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
 from quorate_broker.runtime.replicas.forwarded_appends import ProxyAppends
-from quorate_broker.runtime.storage.log_maintenance.compaction import LogCompaction
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.simulation import layers
 from quorate_testkit.broker.simulation.administration import audited_tasks, data_tasks

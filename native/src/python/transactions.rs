@@ -51,7 +51,7 @@ impl From<producers::Transactional> for TransactionState {
     }
 }
 
-/// A `quorate_broker.runtime.data_path.transaction_lending.Permit`.
+/// A `quorate_broker.runtime.coordinators.transaction_lending.Permit`.
 #[derive(FromPyObject)]
 pub struct PermitValue {
     asked_at: u64,

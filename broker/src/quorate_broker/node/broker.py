@@ -37,6 +37,11 @@ from quorate_broker.runtime.data_path.data_path import DataPath, Extension, Stor
 from quorate_broker.runtime.data_path.group_commit import GroupCommit
 from quorate_broker.runtime.feature import JoinedBroker, Tasks
 from quorate_broker.runtime.joined_view import JoinedView
+from quorate_broker.runtime.maintenance import topic_usage
+from quorate_broker.runtime.maintenance.config_publisher import ConfigPublisher
+from quorate_broker.runtime.maintenance.deleted_topics import DeletedTopicFiles
+from quorate_broker.runtime.maintenance.log_maintenance import LogMaintenance
+from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
 from quorate_broker.runtime.membership import conflicts, copies
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
@@ -57,12 +62,7 @@ from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.replicas.retired_logs import RetiredLogs
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.security.users import Users
-from quorate_broker.runtime.settings.config_publisher import ConfigPublisher
-from quorate_broker.runtime.storage import topic_usage
-from quorate_broker.runtime.storage.deleted_topics import DeletedTopicFiles
-from quorate_broker.runtime.storage.log_maintenance import LogMaintenance
 from quorate_broker.runtime.storage.slow_disk import StallWatch
-from quorate_broker.runtime.storage.space_reclaimer import SpaceReclaimer
 
 log = logging.getLogger("quorate_broker.node.broker")
 

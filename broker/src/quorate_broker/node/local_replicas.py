@@ -31,6 +31,7 @@ from quorate_broker.runtime.events.timeline import Timeline
 from quorate_broker.runtime.metadata import spare
 from quorate_broker.runtime.metadata.controller import MetadataGroup
 from quorate_broker.runtime.recovery.replica_recovery import ReplicaRecovery
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.replicas.group_names import GroupNames
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import (
@@ -42,7 +43,6 @@ from quorate_broker.runtime.replicas.replica_manager import (
 )
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.settings.component_settings import metadata_log, metadata_raft
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.slow_disk import SlowDisk
 from quorate_broker.shared import waiting
 from quorate_broker.shared.log_rate_limit import LogRateLimit

@@ -47,6 +47,7 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.environment import Environment, system_environment
 from quorate_broker.runtime.feature import Tasks
+from quorate_broker.runtime.maintenance.file_watch import FileWatch
 from quorate_broker.runtime.membership import copies, formation, registration
 from quorate_broker.runtime.membership import memory as cluster_memory
 from quorate_broker.runtime.membership.formation import Formation
@@ -58,7 +59,6 @@ from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.runtime.settings import config_cache
 from quorate_broker.runtime.storage import memory
 from quorate_broker.runtime.storage.disks import Disks
-from quorate_broker.runtime.storage.file_watch import FileWatch
 from quorate_broker.shared import config, lazy_imports, long_passes, native, portability, waiting
 from quorate_broker.shared.clock import Clock, new_uuid
 from quorate_broker.shared.cluster_clock import ClusterClock

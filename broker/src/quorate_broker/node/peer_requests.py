@@ -28,6 +28,7 @@ from quorate_broker.runtime.coordinators import (
     transactions,
 )
 from quorate_broker.runtime.feature import Answer, Feature
+from quorate_broker.runtime.maintenance import disk_usage, dropped_records, read_offsets
 from quorate_broker.runtime.membership import (
     flanking_nodes,
     formation,
@@ -38,7 +39,6 @@ from quorate_broker.runtime.membership import (
 from quorate_broker.runtime.metadata import controller, metadata_propagation, metadata_quorum
 from quorate_broker.runtime.recovery import borrowing, quorum_recovery, survivors
 from quorate_broker.runtime.replicas import forwarded_appends, leadership_transfer, replica_removal
-from quorate_broker.runtime.storage import disk_usage, dropped_records, read_offsets
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 

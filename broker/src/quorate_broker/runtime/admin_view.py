@@ -43,6 +43,7 @@ from quorate_broker.interfaces.net.clients.server import Server
 from quorate_broker.runtime import scan_interval
 from quorate_broker.runtime.coordinators import open_transactions
 from quorate_broker.runtime.joined_view import JoinedView
+from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.runtime.membership import (
     decommission_status,
     maintenance_mode,
@@ -53,7 +54,6 @@ from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_broker.runtime.replicas import partition_health, refilling
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.runtime.security.users import Users
-from quorate_broker.runtime.storage import disk_usage
 from quorate_broker.shared import config, long_passes, loop_load, pacing, portability
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 

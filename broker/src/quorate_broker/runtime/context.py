@@ -39,15 +39,15 @@ from quorate_broker.runtime.coordinators.dead_letters import DeadLetters
 from quorate_broker.runtime.coordinators.groups import GroupCoordinators
 from quorate_broker.runtime.coordinators.marker_requests import MarkerRequests
 from quorate_broker.runtime.coordinators.share_states import ShareStates
+from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
-from quorate_broker.runtime.data_path.transaction_lending import TransactionLending
 from quorate_broker.runtime.memory_watch import Uses
 from quorate_broker.runtime.metadata import metadata_quorum
 from quorate_broker.runtime.producer_memory import ProducerMemory
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.replicas.leadership_transfer import Transfers
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.runtime.security.authentication import Authentication
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import config, waiting
 from quorate_broker.shared.clock import Clock, new_uuid

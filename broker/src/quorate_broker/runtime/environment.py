@@ -93,7 +93,7 @@ class Environment:
     has_child_processes: bool = True
     """Whether the broker may start processes. If not, it parses schemas in its own process."""
     watches_files: bool = True
-    """Whether the broker looks for files that others have removed (`storage.file_watch`). A
+    """Whether the broker looks for files that others have removed (`maintenance.file_watch`). A
     simulator that removes none saves that work."""
     memory_limit_bytes: int = 0
     """The memory limit of the process, or 0."""

@@ -21,11 +21,11 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.events.timeline import Timeline
 from quorate_broker.runtime.http_ports import HttpPorts
+from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.resources import BrokerResources
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
-from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
 from quorate_broker.shared.errors import still_starting
 
 if TYPE_CHECKING:

@@ -29,9 +29,11 @@ from quorate_broker.interfaces.admin.view import (
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.feature_ports import FactorPlanner
+from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.replicas import partition_health
+from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST
 from quorate_broker.runtime.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.runtime.replicas.replica_manager import (
     METADATA_GROUP,
@@ -39,8 +41,6 @@ from quorate_broker.runtime.replicas.replica_manager import (
     group_name,
 )
 from quorate_broker.runtime.security.users import Users
-from quorate_broker.runtime.storage import disk_usage
-from quorate_broker.runtime.storage.dropped_records import DROP_OLDEST
 from quorate_broker.shared import config, pacing
 
 

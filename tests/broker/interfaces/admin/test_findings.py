@@ -19,7 +19,7 @@ from quorate_broker.features.balancing.rules.reports import BrokerReport
 from quorate_broker.features.dashboard.views import health
 from quorate_broker.interfaces.admin import shapes
 from quorate_broker.interfaces.admin.findings import failure_points, rules, steps
-from quorate_broker.runtime.storage import disk_usage
+from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.shared.config import Settings
 from quorate_operator.cli import views
 from quorate_operator.clients import brokers

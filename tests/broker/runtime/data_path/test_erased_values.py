@@ -3,7 +3,7 @@
 import os
 
 from quorate_broker.core.wire import batch
-from quorate_broker.runtime.storage.log_maintenance import compaction
+from quorate_broker.runtime.maintenance.log_maintenance import compaction
 from quorate_testkit.broker import traces
 from quorate_testkit.broker.clients.busy_clients import BusyConsumer, BusyProducer
 from quorate_testkit.broker.clients.kafka_client import until

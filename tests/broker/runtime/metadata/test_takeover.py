@@ -8,8 +8,8 @@ import pytest
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.records import FEATURE_LEVEL
 from quorate_broker.core.partition.hosted import Host
+from quorate_broker.runtime.maintenance.config_publisher import ConfigPublisher
 from quorate_broker.runtime.membership.membership_reconciler import MembershipReconciler
-from quorate_broker.runtime.settings.config_publisher import ConfigPublisher
 from quorate_testkit.broker.harnesses.in_process_cluster import running_cluster
 
 REPLAY_S = 3

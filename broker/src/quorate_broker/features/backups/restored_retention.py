@@ -6,8 +6,8 @@ from quorate_broker.core.metadata.image import Topic
 from quorate_broker.features.backups.shapes import Expiring, RetentionHold
 from quorate_broker.interfaces.admin.shapes import format_time
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.replicas.retention_hold import held_until_ms
 from quorate_broker.runtime.settings.component_settings import topic_retention
-from quorate_broker.runtime.storage.retention_hold import held_until_ms
 
 MAX_REPORTED_TOPICS = 100
 

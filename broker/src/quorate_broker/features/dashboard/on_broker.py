@@ -16,7 +16,7 @@ from quorate_broker.features.search.worker import SearchWorker
 from quorate_broker.interfaces.admin.view import Overview
 from quorate_broker.runtime.events.timeline import Event
 from quorate_broker.runtime.feature import JoinedBroker
-from quorate_broker.runtime.storage import disk_usage
+from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.shared.bounded_map import BoundedMap
 
 MAX_TIMESTAMPS = 2_000

@@ -6,7 +6,7 @@ clients wait, and no request is rejected. Other requests continue, except those 
 waiting request on the same connection. A broker has two gates:
 
 - The *produce gate* holds Produce requests while `storage.full.policy=drop-oldest` deletes records
-  more slowly than producers write them (`runtime.storage.disk_space`).
+  more slowly than producers write them (`runtime.replicas.disk_space`).
 - The *election gate* holds Fetch and Metadata requests while many partitions wait for an election
   (`runtime.replicas.election_gate`).
 """

@@ -21,8 +21,8 @@ from quorate_broker.interfaces.kafka.context import Context
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.shared_requests import SharedRequests
+from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.runtime.coordinators.transaction_messages import EndTransaction, Results
-from quorate_broker.runtime.data_path.transaction_lending import TransactionLending
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 

@@ -12,8 +12,8 @@ from operator import attrgetter
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.replicas import retention_hold
 from quorate_broker.runtime.settings.component_settings import topic_retention
-from quorate_broker.runtime.storage import retention_hold
 
 NEVER_MS = 1 << 62
 CROWDED = 0.8

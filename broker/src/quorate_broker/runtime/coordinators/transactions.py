@@ -50,9 +50,9 @@ from quorate_broker.runtime.coordinators.commit_hold import CommitHold
 from quorate_broker.runtime.coordinators.fencing import Fencing
 from quorate_broker.runtime.coordinators.marker_requests import METHOD as MARKER_METHOD
 from quorate_broker.runtime.coordinators.marker_requests import MarkerRequests
+from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.runtime.coordinators.transaction_markers import MarkerWriter
 from quorate_broker.runtime.coordinators.transaction_messages import Confirmation, VerifyTransaction
-from quorate_broker.runtime.data_path.transaction_lending import TransactionLending
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.runtime.settings.component_settings import transactions
 from quorate_broker.shared.errors import ErrorCode, KafkaError

@@ -50,10 +50,10 @@ from quorate_broker.runtime.data_path.first_batch_questions import FirstBatchQue
 from quorate_broker.runtime.data_path.group_commit import GroupCommit
 from quorate_broker.runtime.data_path.small_writes import SmallWrites
 from quorate_broker.runtime.environment import NativeEnvironment
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.runtime.settings.component_settings import topic_raft
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.disks import Done
 from quorate_broker.shared import config, native
 

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from quorate_broker.core.partition.verifications import ANY_COORDINATOR
 from quorate_broker.interfaces.kafka.produce.transactional_produce import ADDS_SINCE_VERSION
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.coordinators.transaction_lending import Permit, TransactionLending
 from quorate_broker.runtime.coordinators.transaction_messages import Confirmation, VerifyTransaction
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
-from quorate_broker.runtime.data_path.transaction_lending import Permit, TransactionLending
 from quorate_broker.shared.errors import KafkaError
 
 if TYPE_CHECKING:

@@ -32,8 +32,8 @@ from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.core.raft.contradiction import LostCommitError
 from quorate_broker.runtime.events.event_log import Kind
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, ReplicaManager
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import waiting
 from quorate_broker.shared.clock import Clock

@@ -21,7 +21,7 @@ from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas import group_names
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import waiting
 

@@ -1,4 +1,4 @@
-"""Passes settings to the parts of a broker, at its start and whenever they change.
+"""Converts settings for the parts of a broker, and saves the cluster's settings for the next start.
 
-Read `config_publisher` first.
+Read `component_settings` first. `maintenance.config_publisher` applies changes.
 """

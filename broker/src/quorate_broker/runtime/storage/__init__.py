@@ -1,4 +1,4 @@
-"""Background work on the disk: retention, compaction, scrubbing, and free space.
+"""The broker's disk threads, its memory budget, and its reports about the disk.
 
-Read `log_maintenance` first.
+Read `disks` first.
 """

@@ -16,7 +16,7 @@ The cluster's settings are stored by name, as the text that users wrote (`Texts`
 not recognize a name or a value that a different version has stored. The broker then reports the
 setting (`unknown`, `invalid`) and uses the default. A setting that needs a restart keeps the value
 that the process started with, and is listed in `pending_restart`. Code that keeps a copy of a value
-registers a callback with `on_change`. Read next: `node/settings/config_publisher`, which registers
+registers a callback with `on_change`. Read next: `maintenance.config_publisher`, which registers
 all callbacks.
 """
 

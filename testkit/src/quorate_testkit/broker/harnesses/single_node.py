@@ -10,7 +10,7 @@ from quorate_broker.core.partition.partition import AppendResult, Partition
 from quorate_broker.core.wire import batch
 from quorate_broker.node.main import Node
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.in_process_cluster import DATA, InProcessCluster
 

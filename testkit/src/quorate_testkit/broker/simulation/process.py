@@ -265,7 +265,7 @@ class Process:
         self._world.seen["read"] += 1
 
     def scrub(self) -> None:
-        """Reads and verifies all sealed data, as `runtime.storage.log_maintenance` does."""
+        """Reads and verifies all sealed data, as `runtime.maintenance.log_maintenance` does."""
         if self.is_failed:
             return
         self._world.seen["scrubbed"] += 1

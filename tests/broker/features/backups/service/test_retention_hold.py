@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate_broker.runtime.storage import dropped_records
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.maintenance import dropped_records
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.single_node import consume
 from quorate_testkit.broker.harnesses.store_site import RESTORE, Site, on_site, until

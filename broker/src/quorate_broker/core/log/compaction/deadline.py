@@ -4,7 +4,7 @@
 not tell that time: a producer may set any timestamp, or none. A replica therefore notes from time
 to time where its log ends, in *marks*. Timestamps count only for the records before the first mark,
 which the log had when it was opened, or has received while it was catching up.
-Next: `runtime.storage.log_maintenance.deadlines`.
+Next: `runtime.maintenance.log_maintenance.deadlines`.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ its full size as space becomes free. The ballast is not meant for client records
 were in flight when the disk filled up may use up to half of it. Because the ballast shrinks in
 small steps, another program on the same volume cannot take all of the reserved space. The drawback
 is that the ballast reduces the usable capacity of every volume. Next:
-`runtime.storage.disk_space`, which refills the ballast.
+`runtime.replicas.disk_space`, which refills the ballast.
 """
 
 from __future__ import annotations

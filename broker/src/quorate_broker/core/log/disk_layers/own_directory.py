@@ -3,7 +3,7 @@
 Open files outlive their names, so writes and syncs still succeed after the directory was deleted,
 moved or hidden by a mount. The lock file tells: its name then leads to no file, or to another one.
 This layer checks that before it opens or changes anything by name. After the first failed check,
-it refuses all such calls. Read next: `runtime.storage.file_watch`, which checks an idle broker.
+it refuses all such calls. Read next: `runtime.maintenance.file_watch`, which checks an idle broker.
 """
 
 from __future__ import annotations

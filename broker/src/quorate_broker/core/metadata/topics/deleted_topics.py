@@ -6,7 +6,7 @@
 
 The metadata keeps a deleted topic's id, settings, partitions and replicas. Brokers keep the topic's
 files for as long as the metadata keeps the topic. No broker deletes these files on its own, so a
-topic is restored completely or not at all. `runtime.storage.deleted_topics` decides when to purge
+topic is restored completely or not at all. `maintenance.deleted_topics` decides when to purge
 a topic. Read next: `image`.
 """
 

@@ -28,8 +28,8 @@ from quorate_broker.interfaces.kafka.error_messages import message_of
 from quorate_broker.interfaces.net.peers.peers import REQUEST_TIMEOUT_MS, PeerLost
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.resources import BrokerResources
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.shared import silence
 from quorate_broker.shared.bounded_map import BoundedMap
 from quorate_broker.shared.errors import ErrorCode, KafkaError

@@ -31,9 +31,9 @@ from quorate_broker.features.backups.store import reading
 from quorate_broker.interfaces.admin.shapes import format_time
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.fencing import Fencing
+from quorate_broker.runtime.replicas import retention_hold
 from quorate_broker.runtime.replicas.replica_manager import group_names
 from quorate_broker.runtime.resources import BrokerResources
-from quorate_broker.runtime.storage import retention_hold
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.object_store.store import ObjectStore, StoreError
 from quorate_broker.shared.text import counted

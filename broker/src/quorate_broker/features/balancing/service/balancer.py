@@ -42,9 +42,9 @@ from quorate_broker.features.balancing.service.meter import Meter, run_steps
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.runtime.scan_interval import scan_interval_s
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.balancing.balancer")

@@ -6,7 +6,7 @@ a replaced disk cannot be cancelled, and stays paused until there is room.
 
 With `storage.full.policy=drop-oldest`, a copy that ends a little too late would cost records. There
 a copy begins only after the broker has asked the leader for the size, and has set that space aside.
-`core.log.reserve` has the limits. Read next: `runtime.storage.space_reclaimer`.
+`core.log.reserve` has the limits. Read next: `runtime.maintenance.space_reclaimer`.
 """
 
 from __future__ import annotations
@@ -24,9 +24,8 @@ from quorate_broker.core.metadata.topics.topics import moving_partitions
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.membership.reassignment_progress import request_sizes
+from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST, DiskSpaceMonitor
 from quorate_broker.runtime.replicas.replica_manager import group_name
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
-from quorate_broker.runtime.storage.dropped_records import DROP_OLDEST
 from quorate_broker.shared.errors import KafkaError
 
 log = logging.getLogger("quorate_broker.node.balancing.intake")

@@ -15,7 +15,7 @@ from quorate_broker.core.partition.ports import ClientTraffic
 from quorate_broker.features.balancing.rules.plan import Steps
 from quorate_broker.features.balancing.rules.reports import BrokerReport, Rate
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import still_starting
 

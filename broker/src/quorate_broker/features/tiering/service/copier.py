@@ -21,7 +21,7 @@ from quorate_broker.features.tiering.rules import keys, objects
 from quorate_broker.features.tiering.service.leadership import Leadership
 from quorate_broker.features.tiering.store import tree
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared.object_store.store import ObjectStore, Piece, StoreError, put_confirmed
 

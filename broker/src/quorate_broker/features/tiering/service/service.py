@@ -25,8 +25,8 @@ from quorate_broker.features.tiering.service.leadership import Leadership
 from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.features.tiering.store import tree
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
-from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
+from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.shared.config import TopicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.log_rate_limit import LogRateLimit

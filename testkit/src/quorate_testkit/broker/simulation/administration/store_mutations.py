@@ -17,8 +17,8 @@ from quorate_broker.features.tiering.service.leadership import Leadership
 from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.features.tiering.service.service import TieredStorage
 from quorate_broker.features.tiering.store import garbage, rebuilding, unknown_objects
+from quorate_broker.runtime.maintenance import deleted_topics, dropped_records
 from quorate_broker.runtime.recovery import quorum_recovery
-from quorate_broker.runtime.storage import deleted_topics, dropped_records
 from quorate_broker.shared.cluster_clock import ClusterClock
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from quorate_broker.features.backups.service.participant import Participant
 from quorate_broker.features.backups.service.run import BackupRun
 from quorate_broker.features.backups.store import catalog, leases, reading
 from quorate_broker.features.tiering.service.ownership import StoreOwner
-from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
-from quorate_broker.runtime.storage.log_maintenance.task import MaintenanceTask
+from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
+from quorate_broker.runtime.maintenance.log_maintenance.task import MaintenanceTask
 from quorate_broker.shared.config import dynamic_config
 
 if TYPE_CHECKING:

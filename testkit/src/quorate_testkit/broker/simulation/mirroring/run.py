@@ -16,7 +16,7 @@ import itertools
 import random
 from unittest import mock
 
-from quorate_broker.runtime.storage.log_maintenance import compaction
+from quorate_broker.runtime.maintenance.log_maintenance import compaction
 from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.harnesses.mirror_link import Link, assert_same_records
 from quorate_testkit.broker.harnesses.two_clusters import World

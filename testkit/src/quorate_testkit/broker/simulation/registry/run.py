@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from unittest import mock
 
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
-from quorate_broker.runtime.storage.log_maintenance import compaction
+from quorate_broker.runtime.maintenance.log_maintenance import compaction
 from quorate_testkit.broker.simulation.backups.probe import Probe
 from quorate_testkit.broker.simulation.registry.clients import Clients, NoAnswer
 from quorate_testkit.broker.simulation.report import LineWriter, Report

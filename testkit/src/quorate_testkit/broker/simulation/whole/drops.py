@@ -23,8 +23,8 @@ from dataclasses import dataclass
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.node.broker import Broker
-from quorate_broker.runtime.storage.oldest_segments import LocalLog
-from quorate_broker.runtime.storage.space_reclaimer import SpaceReclaimer
+from quorate_broker.runtime.maintenance.oldest_segments import LocalLog
+from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.clock import Scheduler
 from quorate_testkit.broker.simulation.whole.history import History

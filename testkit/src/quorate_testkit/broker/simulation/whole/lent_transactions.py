@@ -1,7 +1,7 @@
 """Whole brokers whose native extension begins and ends the transactions of a misbehaving producer.
 
 The producer sends batches that no transaction covers. Each of them would stay open forever if it
-were accepted. Each of `MUTATIONS` removes one rule of `runtime.data_path.transaction_lending`,
+were accepted. Each of `MUTATIONS` removes one rule of `runtime.coordinators.transaction_lending`,
 which the producer must notice.
 """
 
@@ -21,9 +21,9 @@ from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire.messages import describe_transactions, produce
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.runtime.context import NodeContext
+from quorate_broker.runtime.coordinators.transaction_lending import Permit, TransactionLending
 from quorate_broker.runtime.coordinators.transaction_messages import Confirmation
 from quorate_broker.runtime.data_path import first_batch_questions
-from quorate_broker.runtime.data_path.transaction_lending import Permit, TransactionLending
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.mutations import Mutation, Patch
 from quorate_testkit.broker.simulation.whole.clients import Client

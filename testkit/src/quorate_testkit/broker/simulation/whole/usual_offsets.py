@@ -17,8 +17,8 @@ from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica_state import ReplicaState
 from quorate_broker.core.wire.messages import offset_fetch
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
-from quorate_broker.runtime.data_path import transaction_lending
-from quorate_broker.runtime.data_path.transaction_lending import Permit, TransactionLending
+from quorate_broker.runtime.coordinators import transaction_lending
+from quorate_broker.runtime.coordinators.transaction_lending import Permit, TransactionLending
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.mutations import Mutation, Patch
 from quorate_testkit.broker.simulation.whole.clients import Refused

@@ -24,7 +24,7 @@ from quorate_broker.core.transactions.transaction import Transaction
 from quorate_broker.runtime.coordinators import transaction_markers
 from quorate_broker.runtime.coordinators.begun_partitions import BegunPartitions
 from quorate_broker.runtime.coordinators.marker_requests import MarkerGroup
-from quorate_broker.runtime.data_path.transaction_lending import TransactionLending
+from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.mutations import Mutation, Patch

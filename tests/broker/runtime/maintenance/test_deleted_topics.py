@@ -14,7 +14,7 @@ from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.storage import deleted_topics
+from quorate_broker.runtime.maintenance import deleted_topics
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import SingleNode, consume, produce, running_node
 

@@ -14,8 +14,9 @@ from quorate_broker.core.log import reserve
 from quorate_broker.core.log.disk_layers.ballast import NAME as BALLAST
 from quorate_broker.core.metadata import commands
 from quorate_broker.runtime.environment import MIN_RESERVE_BYTES
+from quorate_broker.runtime.maintenance import read_offsets
+from quorate_broker.runtime.replicas import disk_space
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP
-from quorate_broker.runtime.storage import disk_space, read_offsets
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import (

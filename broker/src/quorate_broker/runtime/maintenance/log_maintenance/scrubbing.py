@@ -12,8 +12,8 @@ from quorate_broker.core.log.recovery.scrub import Damage, Scrub, find_damaged_f
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.maintenance.log_maintenance.task import MaintenanceTask, take_offline
 from quorate_broker.runtime.storage.disks import Disks
-from quorate_broker.runtime.storage.log_maintenance.task import MaintenanceTask, take_offline
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
 

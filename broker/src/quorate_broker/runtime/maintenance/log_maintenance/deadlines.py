@@ -18,10 +18,13 @@ from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
+from quorate_broker.runtime.maintenance.log_maintenance.task import (
+    CHECK_INTERVAL_S,
+    MaintenanceTask,
+)
 from quorate_broker.runtime.membership import gossip
 from quorate_broker.runtime.settings.component_settings import topic_cleaner
-from quorate_broker.runtime.storage.log_maintenance.compaction import LogCompaction
-from quorate_broker.runtime.storage.log_maintenance.task import CHECK_INTERVAL_S, MaintenanceTask
 from quorate_broker.shared import pacing
 
 CHECKS_PER_WAIT = 8

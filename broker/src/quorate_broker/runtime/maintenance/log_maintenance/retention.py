@@ -24,11 +24,13 @@ from collections.abc import Mapping
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.maintenance.log_maintenance.task import (
+    CHECK_INTERVAL_S,
+    MaintenanceTask,
+)
+from quorate_broker.runtime.replicas import retention_hold
+from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST, DiskSpaceMonitor
 from quorate_broker.runtime.settings.component_settings import topic_log, topic_retention
-from quorate_broker.runtime.storage import retention_hold
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
-from quorate_broker.runtime.storage.dropped_records import DROP_OLDEST
-from quorate_broker.runtime.storage.log_maintenance.task import CHECK_INTERVAL_S, MaintenanceTask
 from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import MAX_CLOCK_SKEW_MS
 from quorate_broker.shared.config import TopicConfig

@@ -20,7 +20,10 @@ from quorate_broker.core.log.recovery import distrust
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.progress import NEVER_MS
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage.log_maintenance.task import CHECK_INTERVAL_S, MaintenanceTask
+from quorate_broker.runtime.maintenance.log_maintenance.task import (
+    CHECK_INTERVAL_S,
+    MaintenanceTask,
+)
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config.setting import MAX_INT64

@@ -20,8 +20,8 @@ from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
-from quorate_broker.runtime.storage.log_maintenance import LogMaintenance, compaction, retention
-from quorate_broker.runtime.storage.log_maintenance.compaction import ByteRateLimit
+from quorate_broker.runtime.maintenance.log_maintenance import LogMaintenance, compaction, retention
+from quorate_broker.runtime.maintenance.log_maintenance.compaction import ByteRateLimit
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate_broker.runtime.storage import oldest_segments
-from quorate_broker.runtime.storage.oldest_segments import LocalLog, SealedSegment
+from quorate_broker.runtime.maintenance import oldest_segments
+from quorate_broker.runtime.maintenance.oldest_segments import LocalLog, SealedSegment
 
 KINDS = ("delete", "delete", "delete", "compact", "compact,delete", "")
 

@@ -29,7 +29,7 @@ from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import DeletedTopic
 from quorate_broker.core.metadata.topics import tiered_topics
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.shared import waiting
 from quorate_broker.shared.errors import KafkaError
 

@@ -16,13 +16,13 @@ import asyncio
 import logging
 
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
+from quorate_broker.runtime.maintenance.log_maintenance.deadlines import CompactionDeadlines
+from quorate_broker.runtime.maintenance.log_maintenance.leftovers import Leftovers
+from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
+from quorate_broker.runtime.maintenance.log_maintenance.scrubbing import LogScrubbing
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.storage.disks import Disks
-from quorate_broker.runtime.storage.log_maintenance.compaction import LogCompaction
-from quorate_broker.runtime.storage.log_maintenance.deadlines import CompactionDeadlines
-from quorate_broker.runtime.storage.log_maintenance.leftovers import Leftovers
-from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
-from quorate_broker.runtime.storage.log_maintenance.scrubbing import LogScrubbing
 from quorate_broker.shared import config
 
 log = logging.getLogger("quorate_broker.node.maintenance.log_maintenance")

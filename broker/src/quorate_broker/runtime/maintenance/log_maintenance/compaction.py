@@ -26,15 +26,15 @@ from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.settings.component_settings import topic_cleaner
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor, TemporarySpace
-from quorate_broker.runtime.storage.disks import Disks
-from quorate_broker.runtime.storage.log_maintenance.leftovers import Leftovers
-from quorate_broker.runtime.storage.log_maintenance.task import (
+from quorate_broker.runtime.maintenance.log_maintenance.leftovers import Leftovers
+from quorate_broker.runtime.maintenance.log_maintenance.task import (
     CHECK_INTERVAL_S,
     MaintenanceTask,
     take_offline,
 )
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor, TemporarySpace
+from quorate_broker.runtime.settings.component_settings import topic_cleaner
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import Clock

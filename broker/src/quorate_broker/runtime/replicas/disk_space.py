@@ -47,13 +47,14 @@ from quorate_broker.interfaces.kafka.request_gate import RequestGate
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, ReplicaManager
 from quorate_broker.runtime.storage.disks import Disks
-from quorate_broker.runtime.storage.dropped_records import DROP_OLDEST
 from quorate_broker.shared import config, waiting
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 
 log = logging.getLogger("quorate_broker.node.maintenance.disk_space")
 
+DROP_OLDEST = "drop-oldest"
+"""The value of `storage.full.policy` that allows records to be dropped."""
 CHECK_INTERVAL_S = 0.25
 MIN_CHECK_BYTES = 64 << 10
 HYSTERESIS_DIVISOR = 10

@@ -22,14 +22,13 @@ from quorate_broker.core.metadata.topics.mirrored_topics import find_rebuilder
 from quorate_broker.core.partition.partition import AppendResult, Partition
 from quorate_broker.interfaces.admin.view import DroppedRange
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage import retention_hold
+from quorate_broker.runtime.replicas import retention_hold
+from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.maintenance.dropped_records")
 
 METHOD = "drop-records"
-DROP_OLDEST = "drop-oldest"
-"""The value of `storage.full.policy` that allows records to be dropped."""
 
 
 class DropRecords(msgspec.Struct, frozen=True, omit_defaults=True):

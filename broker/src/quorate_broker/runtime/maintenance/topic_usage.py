@@ -8,12 +8,12 @@ from collections.abc import Callable
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.settings.component_settings import (
     topic_local_retention,
     topic_retention,
 )
 from quorate_broker.runtime.storage.disk_forecast import INTERVAL_MS, TopicUsage, Usage
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
 from quorate_broker.shared import config, pacing
 
 PARTITIONS_PER_INTERVAL = 500

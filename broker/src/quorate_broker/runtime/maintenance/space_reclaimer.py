@@ -38,16 +38,12 @@ from quorate_broker.core.raft.progress import NEVER_MS
 from quorate_broker.interfaces.kafka.context import Context
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.storage import (
-    dropped_records,
-    oldest_segments,
-    read_offsets,
-    retention_hold,
-)
-from quorate_broker.runtime.storage.disk_space import DiskSpaceMonitor
-from quorate_broker.runtime.storage.dropped_records import DROP_OLDEST, DropRecords
-from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
-from quorate_broker.runtime.storage.oldest_segments import LocalLog, SealedSegment
+from quorate_broker.runtime.maintenance import dropped_records, oldest_segments, read_offsets
+from quorate_broker.runtime.maintenance.dropped_records import DropRecords
+from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
+from quorate_broker.runtime.maintenance.oldest_segments import LocalLog, SealedSegment
+from quorate_broker.runtime.replicas import retention_hold
+from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST, DiskSpaceMonitor
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 

@@ -23,7 +23,8 @@ from quorate_broker.interfaces.admin.view import AppliedSettings
 from quorate_broker.interfaces.kafka.cluster import metadata as metadata_api
 from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.node import listeners
-from quorate_broker.runtime.settings import config_cache, config_publisher
+from quorate_broker.runtime.maintenance import config_publisher
+from quorate_broker.runtime.settings import config_cache
 from quorate_broker.runtime.settings.component_settings import (
     topic_cleaner,
     topic_log,

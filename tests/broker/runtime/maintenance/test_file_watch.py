@@ -11,7 +11,7 @@ from quorate_broker.core.log import vote_journal
 from quorate_broker.core.log.datadir import JOURNAL
 from quorate_broker.core.log.disk import OsDisk
 from quorate_broker.core.log.disk_layers.own_directory import OwnDirectory
-from quorate_broker.runtime.storage import file_watch
+from quorate_broker.runtime.maintenance import file_watch
 from quorate_testkit.broker.harnesses.in_process_cluster import DATA, running_cluster
 
 
