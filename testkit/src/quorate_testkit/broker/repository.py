@@ -40,6 +40,7 @@ RELEASES = {
         Release("0.5.0-dev.12", "d87a5d9b", 12),  # recorded starts, numbered markers
         Release("0.5.0", "26e19603", 13),  # histories of mirrored topics, groups of users
         Release("0.6.0", "b8a9a190", 15),  # stored retries, pools
+        Release("0.7.0", "57ef5260", 16),  # owed markers, recorded recoveries
     )
 }
 """All releases by version, oldest first. A test that needs an old format, or a broker without some

@@ -39,8 +39,10 @@ from quorate_broker.core.security.acls import Acl
 from quorate_broker.core.wire import batch
 
 FEATURE_LEVEL = 16
+LOWEST_SERVING_LEVEL = 16
+"""The lowest level at which a broker serves, which is the highest level of the previous release."""
 OLDEST = 2
-"""The lowest supported feature level, at which every new cluster starts."""
+"""The lowest level of stored metadata that a broker can open."""
 MOVING = 2
 """The first level at which members and replicas may change."""
 SETTINGS = 3

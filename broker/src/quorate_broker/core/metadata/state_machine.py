@@ -257,9 +257,8 @@ class ClusterStateMachine:
     def _form(self, command: commands.FormCluster) -> Decision:
         if self.image.cluster_id:
             return [], commands.Done()
-        formed = records.ClusterFormed(
-            command.cluster_id, command.voters, records.OLDEST, defaults.LATEST
-        )
+        level = min(records.LOWEST_SERVING_LEVEL, self.image.knows)
+        formed = records.ClusterFormed(command.cluster_id, command.voters, level, defaults.LATEST)
         return [formed], commands.Done()
 
     def _allocate(self) -> Decision:
