@@ -10,7 +10,6 @@ from quorate_broker.core.groups.share import dead_letters
 from quorate_broker.core.groups.share.commands import OpenShareState, SaveShareState
 from quorate_broker.core.groups.share.deliveries import Type
 from quorate_broker.core.groups.share.stored_pages import SharePartitionKey
-from quorate_broker.core.metadata import records
 from quorate_broker.core.security.principal import UNKNOWN
 from quorate_broker.core.wire import batch
 from quorate_broker.features.backups.rules.restored_groups import RestoredGroups
@@ -64,26 +63,6 @@ def test_restarts_cost_no_attempt_and_end_no_wait(brokers):
         assert 80 <= now() - failed_s < 80.5
 
     run(test, brokers, share_retry_backoff_ms=80_000, share_record_lock_duration_ms=60_000)
-
-
-def test_waits_outlive_the_rise_of_the_feature_level(monkeypatch):
-    level = records.SHARE_SCHEDULES
-    monkeypatch.setattr(records, "SHARE_SCHEDULES", records.FEATURE_LEVEL + 1)
-
-    async def test(site, member):
-        await site.write("jobs", *[b"job"] * 100)
-        await site.write("jobs", b"new")
-        await fail(member)
-        await site.roll()
-        assert await member.fetch() == {}, "the waiting jobs fill the window"
-        assert not find_coordinator(site).share.pages.list_owners()
-        monkeypatch.setattr(records, "SHARE_SCHEDULES", level)
-        await member.acknowledge(dict.fromkeys(await member.fetch(), Type.ACCEPT))
-        await site.roll()
-        assert await member.fetch() == {}
-        assert await member.fetch(30_000) == dict.fromkeys(range(100), 2)
-
-    run(test, share_retry_backoff_ms=20_000, share_partition_max_record_locks=100)
 
 
 def test_the_schedule_outlives_compaction_a_long_absence_and_the_deletion_of_its_topic():

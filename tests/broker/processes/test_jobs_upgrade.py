@@ -12,7 +12,6 @@ from quorate_testkit.broker.processes import Cluster, eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.full, pytest.mark.timeout(900)]
 
-WITHOUT_OPERATIONS = repository.RELEASES["0.6.0"]
 OLD, NEW = 1, 2
 GROUP_SETTINGS = (
     "share.auto.offset.reset=earliest",
@@ -68,7 +67,9 @@ class Queue:
 def queue(tmp_path, capsys):
     settings = "native.enable=false", "offsets.topic.num.partitions=1", "balancer.mode=off"
     cluster = Cluster(tmp_path / "cluster", 3, settings=settings)
-    cluster.sources[OLD] = repository.source_of(WITHOUT_OPERATIONS.commit, tmp_path / "source")
+    cluster.sources[OLD] = repository.source_of(
+        repository.PREVIOUS_RELEASE.commit, tmp_path / "source"
+    )
     with contextlib.ExitStack() as stack:
         stack.callback(cluster.stop)
         cluster.start()
@@ -80,15 +81,13 @@ def queue(tmp_path, capsys):
         yield made
 
 
-def test_an_older_leader_refuses_changes_but_keeps_those_of_a_killed_one(queue):
+def test_a_leader_of_the_previous_release_keeps_the_changes_of_a_killed_one(queue):
     accept, release = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE
     queue.lead_on(OLD)
     queue.write(6)
     queue.work(dict.fromkeys(range(4), release) | dict.fromkeys((4, 5), AcknowledgeType.REJECT))
     eventually(lambda: len(queue.list_jobs("--dead")) == 2, "the letters", every_s=0.5)
-    for line in "list g", "run g --all", "purge g --yes", "discard g --dead --all --yes":
-        assert "upgrade it" in queue.run(f"jobs {line}", 1), line
-    queue.run("groups alter g --set share.delivery.max.records=1", 1)
+    assert queue.list_jobs() == [0, 1, 2, 3]
 
     queue.lead_on(NEW)
     assert queue.list_jobs() == [0, 1, 2, 3]

@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 import json
-import pathlib
 import signal
 import urllib.error
 import urllib.request
-from collections.abc import Callable
 from typing import Any
 
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from quorate_testkit.broker import repository
 from quorate_testkit.broker.clients.producing import produce
 from quorate_testkit.broker.processes import Cluster, eventually
 
 pytestmark = pytest.mark.process
 
 TIMEOUT_S = 60
-WITHOUT_MAINTENANCE = repository.RELEASES["0.1.0"]
 
 
 def make_topic(made: Cluster, name: str, partitions: int, replicas: int) -> None:
@@ -132,35 +128,3 @@ def test_bytes_are_counted_while_a_partition_moves_and_while_a_broker_is_decommi
     eventually(
         lambda: three.get(asked, f"/v1/brokers/{home}/decommission")["finished"], "all", TIMEOUT_S
     )
-
-
-def test_maintenance_mode_is_compatible_with_brokers_of_the_released_version(
-    make_cluster: Callable[..., Cluster], tmp_path: pathlib.Path
-) -> None:
-    """Refused with a reason while one of them leads the metadata; a downgrade stays possible."""
-    source = repository.source_of(WITHOUT_MAINTENANCE.commit, tmp_path / "released")
-    cluster = make_cluster()
-    cluster.sources = {3: source}
-    try:
-        cluster.start()
-        cluster.wait_ready()
-
-        def lead(node_id: int) -> None:
-            path = f"/v1/raft/0/transfer_leadership?target={node_id}"
-            eventually(lambda: cluster.post(1, path) == 200, "the lead moves", TIMEOUT_S)
-            eventually(lambda: cluster.controller(1) == node_id, "seen", TIMEOUT_S)
-
-        lead(3)
-        status, refused = ask(cluster, 1, "PUT", "/v1/brokers/2/maintenance")
-        assert (status, "runs an older version" in refused["message"]) == (400, True)
-        lead(1)
-        assert ask(cluster, 1, "PUT", "/v1/brokers/2/maintenance")[0] == 200
-        cluster.signal(2, signal.SIGTERM)
-        assert cluster.wait_ended(2) == 0
-        cluster.sources[2] = source
-        cluster.start(2)
-        cluster.wait_ready(2)
-        assert [one["node_id"] for one in cluster.get(2, "/v1/brokers")] == [1, 2, 3]
-        assert ask(cluster, 1, "DELETE", "/v1/brokers/2/maintenance")[0] == 200
-    finally:
-        cluster.stop()

@@ -1,4 +1,4 @@
-"""Settings that name a logger as a released version did still reach it."""
+"""A logger's name is public, and does not follow its module's path."""
 
 import importlib
 import logging
@@ -11,7 +11,6 @@ import quorate_broker
 from quorate_broker.interfaces.kafka.configs import broker_loggers
 from quorate_broker.interfaces.net.peers import dialer
 from quorate_broker.shared import config
-from quorate_broker.shared.logger_names import MOVED
 from quorate_broker.shared.logging_setup import Logs
 
 FOLDERS = ("core", "features", "interfaces", "runtime", "shared")
@@ -22,7 +21,7 @@ def settings(*more: str) -> config.Settings:
     return config.load(None, {"QUORATE_POD_NAME": "a-0"}, [LISTENER, *more])
 
 
-def test_loggers_keep_their_released_names_and_every_former_name_reaches_one() -> None:
+def test_each_logger_has_a_name_of_its_own() -> None:
     for module in pkgutil.walk_packages(quorate_broker.__path__, "quorate_broker."):
         importlib.import_module(module.name)
     used = {
@@ -33,11 +32,11 @@ def test_loggers_keep_their_released_names_and_every_former_name_reaches_one() -
     }
     folders = tuple(f"quorate_broker.{one}." for one in FOLDERS)
     assert [name for name in used if name.startswith(folders)] == [], "spell the name out"
-    assert {"quorate_broker.security.audit", *MOVED.values()} - used == set()
+    assert "quorate_broker.security.audit" in used
 
 
-@pytest.mark.parametrize("name", ["net.dialling", "net.dialer", "net.peers", "net.peers.dialer"])
-def test_the_kafka_api_sets_a_level_by_former_name_package_or_module(name: str) -> None:
+@pytest.mark.parametrize("name", ["net.peers", "net.peers.dialer"])
+def test_the_kafka_api_sets_a_level_by_package_or_module(name: str) -> None:
     levels = {f"quorate_broker.{name}": "FATAL"}
     broker_loggers.check(levels, ())
     try:
@@ -47,14 +46,15 @@ def test_the_kafka_api_sets_a_level_by_former_name_package_or_module(name: str) 
         broker_loggers.change({}, levels)
 
 
-def test_the_former_name_sets_the_level_of_the_logger() -> None:
+def test_a_level_under_a_name_that_no_logger_has_is_accepted_and_changes_no_other() -> None:
     logs, root = Logs(), logging.getLogger()
     level = root.level
-    moved = logging.getLogger("quorate_broker.node.replicas.replica_manager")
+    names = "quorate_broker.net.dialling=debug,quorate_broker.node.broker=error"
     try:
-        logs.apply(settings("log.loggers=quorate_broker.node.shelf=debug"))
-        assert moved.level == logging.DEBUG
+        logs.apply(settings(f"log.loggers={names}"))
+        assert dialer.log.getEffectiveLevel() == logging.INFO
+        assert logging.getLogger("quorate_broker.node.broker").level == logging.ERROR
         logs.apply(settings())
-        assert moved.level == logging.NOTSET
+        assert logging.getLogger("quorate_broker.node.broker").level == logging.NOTSET
     finally:
         root.setLevel(level)

@@ -32,7 +32,7 @@ class ClusterClock:
         self._sort()
 
     def hear(self, node_id: int, wall_ms: int | None) -> None:
-        """Note another broker's time. Older versions send none."""
+        """Note another broker's time. With None, the broker counts as heard, but has no vote."""
         self._heard[node_id] = None if wall_ms is None else wall_ms - self.monotonic_ms()
         self._sort()
 

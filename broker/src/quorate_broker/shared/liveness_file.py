@@ -14,8 +14,7 @@ import time
 log = logging.getLogger("quorate_broker.node.liveness_file")
 
 VARIABLE = "LIVENESS_FILE"
-"""The variable with the file's path. Older versions would reject a name with the prefix QUORATE_ as
-an unknown setting."""
+"""The variable with the file's path. It is not a setting, so it lacks the prefix QUORATE_."""
 INTERVAL_S = 5
 
 

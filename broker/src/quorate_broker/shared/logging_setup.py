@@ -15,7 +15,6 @@ import time
 from collections.abc import Iterator
 
 from quorate_broker.shared import config
-from quorate_broker.shared.logger_names import current_name
 from quorate_broker.shared.text import escape
 
 
@@ -124,8 +123,7 @@ class Logs:
         """Apply format and levels."""
         self._handler.setFormatter(_Json() if settings.log_format == "json" else _Text())
         logging.getLogger().setLevel(settings.log_level.upper())
-        named = (text.split("=") for text in settings.log_loggers)
-        levels = {current_name(name): level for name, level in named}
+        levels = dict(text.split("=") for text in settings.log_loggers)
         with TEMPORARY_LEVELS.suspended():
             for name in self._overridden:
                 logging.getLogger(name).setLevel(logging.NOTSET)

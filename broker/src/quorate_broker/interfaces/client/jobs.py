@@ -191,9 +191,6 @@ async def _send(gateway: Gateway, group: str, operation: Operation, chosen: JobR
     (leader,) = await gateway.by_leader([partition])
     await asyncio.sleep(gateway.throttle_ms(leader) / 1000)
     response = await gateway.ask(leader, request)
-    if response.error_code == ErrorCode.INVALID_REQUEST:
-        problem = f"broker {leader} cannot list or change jobs: upgrade it"
-        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, problem)
     if response.error_code:
         raise KafkaError(to_code(response.error_code), response.error_message)
     data = cast(memoryview, response.responses[0].partitions[0].records)

@@ -149,7 +149,7 @@ class Redrive:
         unverified = (
             f"The redrive skips {counted(self.unverified, 'record')} whose letters have neither a "
             "copy nor the topic's current ID, because the topic may have been deleted and created "
-            "again. If it still has the same records, as after an upgrade, a restore or a move by "
+            "again. If it still has the same records, as after a restore or a move by "
             "a mirror, run `quorate groups redrive` with --trust-offsets."
         )
         lines = [missing] if self.missing else []
@@ -357,10 +357,5 @@ async def _send(gateway: Gateway, choice: Choice, asked: _Request) -> None:
     )
     (leader,) = await gateway.by_leader([partition])
     response = await gateway.ask(leader, request)
-    if response.error_code == ErrorCode.INVALID_SHARE_SESSION_EPOCH:
-        what = "discarding dead jobs" if choice.discards else "redrives"
-        raise KafkaError(
-            ErrorCode.UNSUPPORTED_VERSION, f"broker {leader} does not support {what}: upgrade it"
-        )
     if response.error_code:
         raise KafkaError(to_code(response.error_code), response.error_message)

@@ -56,7 +56,7 @@ class ApiVersions:
         levels = {name: features.finalized(image, name) for name in features.FEATURES}
         return api_versions.ApiVersionsResponse(
             error_code=0,
-            api_keys=self._table(image.feature_level, bool(image.client_metrics)),
+            api_keys=self._table(bool(image.client_metrics)),
             supported_features=[
                 api_versions.SupportedFeatureKey(
                     name=name, min_version=feature.lowest, max_version=feature.highest
@@ -78,18 +78,16 @@ class ApiVersions:
         self, call: Call, request: object, code: ErrorCode
     ) -> api_versions.ApiVersionsResponse:
         """Return an error with the version table, from which the client chooses a version."""
-        return api_versions.ApiVersionsResponse(error_code=code, api_keys=self._table(0, False))
+        return api_versions.ApiVersionsResponse(error_code=code, api_keys=self._table(False))
 
-    def _list_apis(
-        self, feature_level: int, asks_for_metrics: bool
-    ) -> list[api_versions.ApiVersion]:
-        """List the APIs of a feature level. `asks_for_metrics` adds the telemetry APIs."""
+    def _list_apis(self, asks_for_metrics: bool) -> list[api_versions.ApiVersion]:
+        """List the advertised APIs. `asks_for_metrics` adds the telemetry APIs."""
         return [
             api_versions.ApiVersion(
                 api_key=api.key, min_version=api.min_version, max_version=api.max_version
             )
             for api in apis.APIS.values()
-            if self._find_needs(api.key).is_advertised(feature_level, asks_for_metrics)
+            if self._find_needs(api.key).is_advertised(asks_for_metrics)
         ]
 
 

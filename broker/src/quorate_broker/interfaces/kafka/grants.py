@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.core.groups.commands import OffsetCommit
 from quorate_broker.core.log.lending import Cursor
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.topics.append_rules import AppendRules
 from quorate_broker.core.partition import admission
@@ -194,7 +193,7 @@ def grant_writes(
 
 
 def _may_use(context: Context, call: Call, transactional_id: str) -> bool:
-    return context.image.feature_level >= records.KAFKA_API and context.authorizer.grants(
+    return context.authorizer.grants(
         call.client, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id
     )
 

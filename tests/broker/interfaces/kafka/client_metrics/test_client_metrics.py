@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.security.principal import Client
 from quorate_broker.core.wire import compression
@@ -206,11 +205,6 @@ class TestSubscriptions:
         assert advertised() == {71, 72}
         assert subscribe(node).error_code == 0
         alter(node, metrics=(None, DELETE))
-        assert subscribe(node).error_code == ErrorCode.UNSUPPORTED_VERSION
-
-    def test_older_clusters_have_none(self, node: StubNode) -> None:
-        node.image.feature_level = records.CLIENT_METRICS - 1
-        assert alter(node, metrics=("*", SET))[0] is ErrorCode.UNSUPPORTED_VERSION
         assert subscribe(node).error_code == ErrorCode.UNSUPPORTED_VERSION
 
     @pytest.mark.parametrize(

@@ -8,12 +8,10 @@ from typing import Any
 
 import pytest
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.settings.features import (
     FEATURES,
     GROUP_VERSION,
-    KAFKA_4_3,
     KAFKA_4_4,
     METADATA_VERSION,
     RELEASE_LEVELS,
@@ -76,12 +74,6 @@ class TestApiVersions:
     def test_older_clients_are_not_shown_features_that_begin_at_0(self) -> None:
         names = [one.name for one in shown(StubNode(), 3).supported_features]
         assert names == [METADATA_VERSION]
-
-    def test_a_cluster_that_has_not_gone_on_has_no_newer_feature(self) -> None:
-        image = Image()
-        image.feature_level = records.KAFKA_API - 1
-        assert finalized(image, GROUP_VERSION) == 0
-        assert finalized(image, METADATA_VERSION) == KAFKA_4_3
 
 
 class TestUpdateFeatures:

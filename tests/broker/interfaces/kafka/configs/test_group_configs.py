@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.wire.messages import (
     describe_configs,
@@ -112,23 +111,6 @@ def test_an_invalid_setting_is_refused(
     assert code is ErrorCode.INVALID_CONFIG
     assert message in text
     assert not node.image.group_configs
-
-
-def test_older_clusters_have_no_such_settings(node: StubNode) -> None:
-    node.image.feature_level = records.KAFKA_API - 1
-    assert alter(node, (SESSION, "50000", SET))[0] is ErrorCode.UNSUPPORTED_VERSION
-
-
-def test_a_back_off_is_refused_while_older_brokers_would_ignore_it(node: StubNode) -> None:
-    node.image.feature_level = records.SHARE_RETRIES - 1
-    assert "requires feature level 12" in alter(node, ("share.retry.backoff.ms", "1", SET))[1]
-
-
-def test_a_limit_on_deliveries_is_refused_while_older_brokers_would_ignore_it(
-    node: StubNode,
-) -> None:
-    node.image.feature_level = records.SHARE_JOBS - 1
-    assert "requires feature level 16" in alter(node, ("share.delivery.max.records", "1", SET))[1]
 
 
 def test_a_group_has_only_one_kind_of_back_off(node: StubNode) -> None:

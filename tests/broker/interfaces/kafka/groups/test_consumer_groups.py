@@ -7,11 +7,9 @@ from typing import Any
 import pytest
 
 from quorate_broker.core.groups.share.group import ShareGroup
-from quorate_broker.core.metadata import records
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.apis import ApiKey
 from quorate_broker.core.wire.messages import (
-    api_versions,
     consumer_group_describe,
     consumer_group_heartbeat,
     list_groups,
@@ -152,17 +150,3 @@ def test_rights_on_topics_count() -> None:
     node.authorizer = authorizer(read)
     (group,) = node.call(request, client=ALICE).groups
     assert (group.error_code, list(group.members)) == (ErrorCode.TOPIC_AUTHORIZATION_FAILED, [])
-
-
-def test_older_feature_levels_do_not_have_these_apis(node: Node) -> None:
-    """A broker without them would ignore the records of such groups."""
-    node.image.feature_level = records.KAFKA_API - 1
-    assert node.heartbeat().error_code == ErrorCode.UNSUPPORTED_VERSION
-    request = api_versions.ApiVersionsRequest(
-        client_software_name="test", client_software_version="1"
-    )
-    shown = {one.api_key for one in node.call(request, 4).api_keys}
-    assert not {HEARTBEAT, DESCRIBE} & shown
-    node.image.feature_level = records.KAFKA_API
-    shown = {one.api_key for one in node.call(request, 4).api_keys}
-    assert {HEARTBEAT, DESCRIBE} <= shown

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
 from quorate_broker.core.wire import batch
@@ -151,12 +150,6 @@ def test_a_request_is_refused_as_a_whole_without_the_right_to_its_id(node: StubN
     node.authorizer = Strict()  # type: ignore[assignment]
     assert codes(node, transactional(sent(), sent())) == [refused] * 2
     assert codes(node, transactional(memoryview(some_batch()))) == [0], "in no transaction"
-
-
-def test_older_clusters_have_no_transactions(node: StubNode) -> None:
-    node.image.feature_level = records.KAFKA_API - 1
-    refused = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    assert codes(node, transactional(sent())) == [refused]
 
 
 def test_batches_of_two_producers_in_one_request_are_refused(node: StubNode) -> None:

@@ -9,14 +9,13 @@ import pytest
 from quorate_broker.core.groups import placement
 from quorate_broker.core.groups.share.commands import FetchShareOffsets, ShareHeartbeat
 from quorate_broker.core.groups.share.deliveries import Type
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import share_fetch
 from quorate_broker.shared.config.definitions.topic_config import ACCEPTS_DEAD_LETTERS
 from quorate_broker.shared.config.group_configs import DEAD_LETTER_COPY, DEAD_LETTER_TOPIC
-from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.fakes import virtual_time
-from quorate_testkit.broker.fakes.stub_node import StubNode, ask
+from quorate_testkit.broker.fakes.stub_node import ask
 from quorate_testkit.broker.harnesses.in_process_cluster import cluster_with_topic
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.harnesses.virtual_site import until
@@ -266,12 +265,3 @@ async def test_removing_the_setting_archives_the_waiting_records():
         await queue.configure({DEAD_LETTER_TOPIC: ""})
         await queue.create()
         assert await queue.letters(1) == []
-
-
-def test_dead_letters_cannot_be_configured_while_older_brokers_may_run():
-    node = StubNode()
-    node.image.feature_level = records.KAFKA_4_4 - 1
-    change = commands.ChangeGroupConfigs((commands.ConfigChange("g", SETTINGS),))
-    (result,) = node.decide(change).results
-    assert result.code == ErrorCode.INVALID_CONFIG
-    assert "requires feature level 11" in result.message

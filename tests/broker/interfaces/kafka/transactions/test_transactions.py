@@ -140,22 +140,9 @@ def test_the_first_search_for_a_coordinator_creates_its_topic(node: Node, versio
 
 def test_a_consumer_of_its_topic_creates_it_in_the_same_way(node: Node) -> None:
     request = MetadataRequest(topics=[MetadataRequestTopic(name=TOPIC)])
-    node.image.feature_level = 5
-    (answer,) = node.call(request, 9).topics
-    assert (answer.error_code, answer.is_internal) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, True)
-    node.image.feature_level = 6
     (answer,) = node.call(request, 9).topics
     assert answer.error_code == 0
     assert node.image.topics[TOPIC].config == {"cleanup.policy": "compact"}
-
-
-def test_a_cluster_of_older_brokers_has_no_coordinator() -> None:
-    node = Node()
-    node.image.feature_level = 5
-    request = FindCoordinatorRequest(key_type=1, coordinator_keys=[ID])
-    (found,) = node.call(request).coordinators
-    assert found.error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    assert "feature level 6" in found.error_message
 
 
 @pytest.mark.parametrize("version", OF_CLIENTS)

@@ -13,7 +13,6 @@ from quorate_broker.interfaces.admin import shapes
 from quorate_broker.interfaces.admin.context import AdminView
 from quorate_broker.interfaces.admin.http import responses
 from quorate_broker.interfaces.admin.http.openapi import Endpoint
-from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 
 def routes(view: AdminView) -> list[Endpoint]:
@@ -39,17 +38,7 @@ def routes(view: AdminView) -> list[Endpoint]:
 
 async def _set_mode(view: AdminView, node_id: int, maintenance: bool) -> None:
     """Begin or end maintenance mode, and wait until this broker's metadata shows the change."""
-    try:
-        await view.controller(commands.MaintainBroker(node_id, maintenance))
-    except KafkaError as error:
-        if error.code is ErrorCode.INVALID_REQUEST and "maintain-broker" in str(error):
-            raise KafkaError(
-                ErrorCode.UNSUPPORTED_VERSION,
-                "the cluster leader runs an older version, which has no maintenance mode: "
-                "upgrade it first, or transfer the leadership of redpanda/controller/0 to a newer "
-                "broker",
-            ) from error
-        raise
+    await view.controller(commands.MaintainBroker(node_id, maintenance))
     await view.wait_until_applied(lambda image: (node_id in image.maintenance) == maintenance)
 
 

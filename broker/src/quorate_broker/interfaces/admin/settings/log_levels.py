@@ -16,7 +16,6 @@ from starlette.requests import Request
 from quorate_broker.interfaces.admin.http import access, requests
 from quorate_broker.interfaces.admin.http.openapi import Endpoint, Query
 from quorate_broker.shared import logging_setup
-from quorate_broker.shared.logger_names import current_name
 
 log = logging.getLogger("quorate_broker.admin.settings.log_levels")
 
@@ -120,7 +119,7 @@ def _names() -> list[str]:
 
 
 def _require_logger(request: Request) -> str:
-    name = current_name(request.path_params["name"])
+    name = request.path_params["name"]
     if name not in _names():
         raise HTTPException(404, f"there is no logger {name!r}: GET /v1/loggers lists the loggers")
     return name

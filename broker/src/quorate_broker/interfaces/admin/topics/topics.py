@@ -21,7 +21,7 @@ import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image, Topic
 from quorate_broker.interfaces.admin.context import AdminView
 from quorate_broker.interfaces.admin.http import auditing, requests, responses
@@ -237,7 +237,7 @@ async def _set_factors(
 def _leaves_work(image: Image, change: SetReplicationFactor, move_count: int) -> bool:
     """Whether the topic needs more than so many moves, or has an earlier request to replace."""
     topic = image.topics.get(change.name)
-    if topic is None or image.feature_level < records.PLANNED_RESIZING:
+    if topic is None:
         return False
     needed = sum(len(one.wanted) != change.replication_factor for one in topic.partitions)
     return needed > move_count or topic.pending_factor != 0

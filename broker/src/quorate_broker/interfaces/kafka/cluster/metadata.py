@@ -24,7 +24,6 @@ from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator,
 from quorate_broker.core.groups import placement
 from quorate_broker.core.metadata import commands, mirror_selection
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.core.metadata.records import KAFKA_API
 from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.core.transactions import records as transaction_records
 from quorate_broker.core.wire.messages import metadata
@@ -135,8 +134,6 @@ def _missing(context: Context, call: Call, request: metadata.MetadataRequest) ->
         return []
     known = context.image.topics
     names = dict.fromkeys(one.name for one in request.topics if one.name and one.name not in known)
-    if context.image.feature_level < KAFKA_API:
-        names.pop(transaction_records.TOPIC, None)
     now_ms = context.clock.monotonic_ms()
     return [
         name

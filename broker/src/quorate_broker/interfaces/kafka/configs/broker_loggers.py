@@ -12,7 +12,6 @@ from collections.abc import Iterable, Mapping
 
 from quorate_broker.interfaces.kafka.configs import config_entries
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-from quorate_broker.shared.logger_names import current_name
 
 ROOT = "root"
 LEVELS: Mapping[str, int] = {
@@ -46,7 +45,7 @@ def check(put: Mapping[str, str], drop: Iterable[str]) -> None:
     """Raise KafkaError if `change` cannot apply these arguments."""
     known = frozenset(_names())
     for name in (*put, *drop):
-        if current_name(name) not in known:
+        if name not in known:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Logger {name} does not exist!")
     for name, level in put.items():
         if level not in LEVELS:
@@ -77,7 +76,7 @@ def _names() -> list[str]:
 
 
 def _logger(name: str) -> logging.Logger:
-    return logging.getLogger(None if name == ROOT else current_name(name))
+    return logging.getLogger(None if name == ROOT else name)
 
 
 def _name_of(level: int) -> str:

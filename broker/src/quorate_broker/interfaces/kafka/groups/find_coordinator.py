@@ -14,7 +14,7 @@ from collections.abc import Coroutine, Sequence
 
 from quorate_broker.core.groups import placement
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.core.metadata.records import KAFKA_API, Endpoint
+from quorate_broker.core.metadata.records import Endpoint
 from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.transactions import records
 from quorate_broker.core.wire.messages import find_coordinator
@@ -168,13 +168,8 @@ def _refusal(context: Context, call: Call, key_type: int, key: str) -> KafkaErro
 
 
 def _refuse_transactional_id(context: Context, call: Call, key: str) -> KafkaError | None:
-    code = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     if not transactions.allowed(context, call, Operation.DESCRIBE, key):
-        return KafkaError(code)
-    if context.image.feature_level < KAFKA_API:
-        # Use an authorization error, because clients do not retry it. They would retry
-        # COORDINATOR_NOT_AVAILABLE forever.
-        return KafkaError(code, f"transactions need feature level {KAFKA_API} of the cluster")
+        return KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     return None
 
 

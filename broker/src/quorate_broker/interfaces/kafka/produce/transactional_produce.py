@@ -16,7 +16,6 @@ import asyncio
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.verifications import ANY_COORDINATOR, Verification
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
@@ -89,13 +88,8 @@ def _batches(
 
 
 def _check_id(context: Context, call: Call, transactional_id: str | None) -> None:
-    has_transactions = context.image.feature_level >= records.KAFKA_API
-    if (
-        transactional_id is None
-        or not has_transactions
-        or not context.authorizer.allows(
-            call.client, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id
-        )
+    if transactional_id is None or not context.authorizer.allows(
+        call.client, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id
     ):
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
 

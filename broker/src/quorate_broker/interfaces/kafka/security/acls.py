@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Any, TypeVar
 
 from quorate_broker.core.metadata import commands
-from quorate_broker.core.metadata.security.acls import check_count, check_filters, check_level
+from quorate_broker.core.metadata.security.acls import check_count, check_filters
 from quorate_broker.core.security import audit, spellings
 from quorate_broker.core.security.acls import Acl, AclFilter, PatternType, Permission, problem_of
 from quorate_broker.core.security.principal import Operation, ResourceType
@@ -120,7 +120,6 @@ async def _create(context: Context, call: Call, wanted: Sequence[Acl]) -> dict[A
         if len(left) > size:  # a request that breaks a rule creates nothing
             new = [acl async for acl in pacing.paced(left) if acl not in context.image.acls]
             check_count(len(context.image.acls), len(new))
-            check_level(new, context.image.feature_level)
             left.sort(key=lambda acl: acl.permission is Permission.ALLOW)  # never allow too much
         while part := tuple(left[:size]):
             lines = [f"created an ACL: {acl}" for acl in part if acl not in context.image.acls]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate_broker.core.groups.share.rules import Backoff, Rules
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.settings import features
 from quorate_broker.interfaces.kafka.context import Context
 from quorate_broker.shared.config import group_configs
@@ -32,8 +31,8 @@ def rules_of(context: Context, group_id: str) -> Rules:
         settings.group_share_record_lock_duration_ms,
         settings.group_share_delivery_count_limit,
         settings.group_share_partition_max_record_locks,
-        has_schedule=context.image.feature_level >= records.SHARE_SCHEDULES,
-        stores_causes=context.image.feature_level >= records.SHARE_JOBS,
+        has_schedule=True,
+        stores_causes=True,
     )
     if own := context.image.group_configs.get(group_id):
         lock_ms, deliveries, locks = (

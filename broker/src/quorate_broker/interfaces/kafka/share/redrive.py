@@ -8,7 +8,6 @@ group only stops counting the records as dead. Next: `client.redrive`, the sende
 from __future__ import annotations
 
 from quorate_broker.core.groups.share import redriven
-from quorate_broker.core.metadata import records
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.security import audit
 from quorate_broker.core.wire.messages import share_fetch as messages
@@ -37,11 +36,6 @@ async def run(
     view: Partition,
 ) -> None:
     """Carry out an authorized redrive on the partition's leader. Raises KafkaError."""
-    if context.image.feature_level < records.SHARE_RETRIES:
-        raise KafkaError(
-            ErrorCode.UNSUPPORTED_VERSION,
-            f"a redrive requires feature level {records.SHARE_RETRIES}: upgrade all brokers",
-        )
     (topic,) = request.topics
     group_id = request.group_id or ""
     sessions = context.share_sessions
@@ -58,15 +52,12 @@ async def run(
             if delivers:
                 await shared.redrive(view, offsets, letters)
             else:
-                await shared.discard_dead(view, offsets, _require_memory(context, letters))
+                await shared.discard_dead(view, offsets, _require_letters(letters))
     audit.log_change(call.client, line)
 
 
-def _require_memory(context: BrokerContext, letters: redriven.Letters | None) -> redriven.Letters:
-    """Raises KafkaError unless the group can remember these letters."""
-    if context.image.feature_level < records.SHARE_SCHEDULES:
-        problem = f"discarding dead jobs requires feature level {records.SHARE_SCHEDULES}"
-        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"{problem}: upgrade all brokers")
+def _require_letters(letters: redriven.Letters | None) -> redriven.Letters:
+    """Raises KafkaError unless the request names the letters that it discards."""
     if letters is None:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "the member id must name a range of letters")
     return letters

@@ -275,8 +275,6 @@ class SharedPartition:
 
     async def _take_turn(self, member: str, rules: Rules) -> None:
         """A client joins the responses of all brokers, so the coordinator keeps suspects apart."""
-        if not rules.has_schedule:
-            return
         if not await self._ask_for_turn(member, rules.lock_ms):
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "another partition has the member's turn")
         self._turns.add(member)
@@ -388,7 +386,6 @@ class SharedPartition:
         """Deliver finished records again, and wait until that is stored. Raises KafkaError."""
         await self._open_current(view)
         async with self.keeper.pause_saves():  # a second redrive waits here too
-            rules = self._rules()
             progress = self._progress
             if letters is None or not redriven.is_repeated(progress.redriven, letters):
                 start = view.state.start_offset
@@ -397,10 +394,7 @@ class SharedPartition:
                     raise KafkaError(
                         ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {missing[0]} is not in the log"
                     )
-                if rules.has_schedule:
-                    await self._schedule_again(progress, offsets, letters)
-                else:
-                    progress.deliveries.redrive(offsets, rules)
+                await self._schedule_again(progress, offsets, letters)
         self._notify()
         await self._save_for_client()
 

@@ -129,9 +129,8 @@ class StateKeeper:
 
     async def _ask(self, epoch: int, start: int) -> ShareState:
         group_id, topic_id, partition = self._place
-        renews = rules_of(self._context, group_id).has_schedule
         where = group_id, self._topic.name, topic_id, partition
-        command = OpenShareState(*where, epoch, start, self._epoch == epoch, renews)
+        command = OpenShareState(*where, epoch, start, self._epoch == epoch, renews_version=True)
         return await self._context.share_states.send(command)
 
     async def _restore(self, state: ShareState) -> Progress:

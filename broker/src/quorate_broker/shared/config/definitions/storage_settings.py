@@ -19,8 +19,8 @@ class StorageSettings:
     num_partitions: int = shared(
         "num.partitions",
         1,
-        "Default number of partitions of a new topic. Earlier versions of Quorate had a default"
-        " of 4, which still applies in clusters that those versions created",
+        "Default number of partitions of a new topic. A cluster keeps the default that"
+        " applied when it was created",
         alias="default_topic_partitions",
         maximum=10_000,
     )
@@ -116,8 +116,8 @@ class StorageSettings:
         Kind.BOOLEAN,
         True,
         "Whether the native data path collects the small writes of all partitions in one journal"
-        " file, so that they share a single disk sync. Requires ext4 or XFS, and feature level 8"
-        " or higher. If false, each partition is synced separately",
+        " file, so that they share a single disk sync. Requires ext4 or XFS. If false,"
+        " each partition is synced separately",
         needs_restart=True,
     )
     disk_threads: int = broker(

@@ -170,7 +170,7 @@ def _check_stores(settings: Settings) -> Iterator[Inconsistency]:
 def _name_on_kubernetes(rpc_address: str) -> str:
     """Return NAMESPACE/NAME for a broker that the operator runs, and "" for any other.
 
-    The operator does not set `cluster.name`, because older brokers would reject their file.
+    The operator does not set `cluster.name`, so the name comes from the pod's address.
     """
     found = POD_ADDRESS.fullmatch(rpc_address)
     return f"{found['space']}/{found['name']}" if found else ""

@@ -1,7 +1,6 @@
 """Reads files with one `name:password` per line: `bootstrap.users.location` and `--credentials`.
 
-A line such as `group payments = ann, bob` puts users of the file into a group. It has no colon, so
-an older broker rejects the line, and does not take it for a user.
+A line such as `group payments = ann, bob` puts users of the file into a group.
 
 Blank lines, comment lines, and spaces around a name or password are ignored. Error messages give
 the line number, but never show the line's content. Read next: `text_file`, which handles encodings.
