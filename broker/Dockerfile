@@ -54,7 +54,7 @@ COPY pyproject.toml uv.lock ./
 COPY broker/pyproject.toml broker/
 ARG TARGETARCH
 RUN machine=$(echo "$TARGETARCH" | sed 's/amd64/x86_64/; s/arm64/aarch64/') \
- && uv export -q --frozen --no-dev --no-emit-workspace --package quorate-broker --extra aws -o requirements.txt \
+ && uv export -q --frozen --no-dev --no-emit-workspace --package quorate-broker --all-extras -o requirements.txt \
  && uv pip install --python-platform "$machine-manylinux_2_28" --only-binary :all: --no-deps \
     --require-hashes -r requirements.txt \
  && python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash /opt/quorate/lib

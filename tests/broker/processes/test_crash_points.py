@@ -1,11 +1,13 @@
 """kill -9 at every durable step: no acknowledged record is lost.
 
-A few points run with the processes; all of them, each alone, in the long part.
+A few points run with the processes. The long part crashes at every point that a broker passes.
 """
 
 from __future__ import annotations
 
+import functools
 import pathlib
+from collections.abc import Callable
 
 import pytest
 
@@ -14,48 +16,51 @@ from quorate_testkit.broker.harnesses import crashes
 
 pytestmark = pytest.mark.process
 
-ALL = [sabotage.Point(*point) for point in sabotage.all_points()]
 QUICK = [
-    sabotage.Point("before", "sync", "segment", 12),
-    sabotage.Point("after", "rename", "checkpoint", 4),
-    sabotage.Point("during", "pwrite", "copy"),
+    sabotage.Point("before", "sync", "groups/*-*/*.log", 12),
+    sabotage.Point("after", "rename", "groups/*-*/checkpoint", 4),
+    sabotage.Point("during", "pwrite", "groups/*-*/*.log.copy"),
 ]
+Points = Callable[[crashes.Course], set[sabotage.Point]]
 
 
-def check(folder: pathlib.Path, point: sabotage.Point) -> None:
-    outcome = crashes.course_of(point)(folder, point)
-    assert outcome.faults == []
-    assert outcome.died == 1, "the broker never came to this point"
+def check(folder: pathlib.Path, course: crashes.Course, point: sabotage.Point) -> None:
+    outcome = course(folder, point)
+    assert outcome.faults == [], point
+    assert outcome.died == 1, f"the broker never came to the point {point}"
     assert len(outcome.acked) >= crashes.LEAST_ACKED
+
+
+@pytest.fixture(scope="module")
+def points_of(tmp_path_factory: pytest.TempPathFactory) -> Points:
+    @functools.cache
+    def find(course: crashes.Course) -> set[sabotage.Point]:
+        return crashes.find_points(course, tmp_path_factory.mktemp(course.__name__))
+
+    return find
 
 
 @pytest.mark.parametrize("point", QUICK, ids=str)
 def test_a_broker_that_dies_at_a_durable_step_comes_back_with_all_it_acknowledged(
     tmp_path: pathlib.Path, point: sabotage.Point
 ) -> None:
-    check(tmp_path, point)
+    check(tmp_path, crashes.alone, point)
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("point", ALL, ids=str)
-def test_a_broker_that_dies_at_any_durable_step_comes_back_with_all_it_acknowledged(
-    tmp_path: pathlib.Path, point: sabotage.Point
-) -> None:
-    check(tmp_path, point)
-
-
 @pytest.mark.parametrize(
-    "course",
-    [
-        crashes.alone,
-        pytest.param(crashes.housekept, marks=pytest.mark.full),
-        pytest.param(crashes.among_three, marks=pytest.mark.full),
-    ],
+    ("moment", "operation"),
+    [(moment, name) for name in sabotage.OPERATIONS for moment in sabotage.list_moments(name)],
 )
-def test_a_broker_reaches_every_listed_crash_point_and_no_unlisted_step(
-    tmp_path: pathlib.Path, course: crashes.Course
+def test_a_broker_that_dies_at_any_durable_step_comes_back_with_all_it_acknowledged(
+    tmp_path: pathlib.Path, points_of: Points, moment: str, operation: str
 ) -> None:
-    outcome = course(tmp_path, None)
-    assert outcome.faults == []
-    wanted = {str(point).rpartition(" ")[0] for point in ALL if crashes.course_of(point) is course}
-    assert wanted - outcome.seen == set()
+    cheapest = {
+        point: course
+        for course in reversed(crashes.COURSES)
+        for point in points_of(course)
+        if (point.moment, point.operation) == (moment, operation)
+    }
+    assert cheapest, f"no scenario makes a broker call {operation}"
+    for number, point in enumerate(sorted(cheapest, key=str)):
+        check(tmp_path / str(number), cheapest[point], point)

@@ -1,4 +1,4 @@
-"""The crash points themselves: the list is whole, and nothing of it works in a production start."""
+"""Every durable step has crash points, and none of them works in a production start."""
 
 from __future__ import annotations
 
@@ -33,35 +33,19 @@ def test_every_call_of_the_disk_is_a_step_or_a_mere_look() -> None:
     assert set(sabotage.OPERATIONS) - {"create"} <= watched, "each step is watched"
 
 
-def test_every_step_is_of_an_operation_and_a_kind_that_exist() -> None:
-    for operation, kind in sabotage.STEPS:
-        assert operation in sabotage.OPERATIONS
-        assert kind in sabotage.KINDS
-    assert len(set(sabotage.STEPS)) == len(sabotage.STEPS)
-
-
 @pytest.mark.parametrize(
     ("path", "kind"),
     [
-        ("", "data"),
-        ("..", "data"),
-        ("LOCK", "lock"),
-        ("node.json.tmp", "identity"),
-        ("starts.json.tmp", "identity"),
-        ("cluster.json", "identity"),
-        ("settings.json", "settings"),
-        ("raft/state.log", "journal"),
-        (f"{GROUP}/00000000000000000000.log", "segment"),
-        (f"{GROUP}/00000000000000000000.log.copy", "copy"),
-        (f"{GROUP}/00000000000000000000.qindex", "index"),
-        (f"{GROUP}/checkpoint.tmp", "checkpoint"),
-        (GROUP, "group-folder"),
-        (f"retired/{GROUP[7:]}.corrupt.1", "retired"),
-        ("retired/node-2.0b5c.1/node.json", "retired"),
-        ("notes.txt", None),
+        ("", "."),
+        ("LOCK", "LOCK"),
+        ("node.json.tmp", "node.json.tmp"),
+        (f"{GROUP}/00000000000000000000.log", "groups/*-*/*.log"),
+        (f"{GROUP}/00000000000000000123.7-90.0badcafe.cut", "groups/*-*/*.*-*.*.cut"),
+        ("groups/deadbeef-feed-face-cafe-abcdefabcdef-12/checkpoint", "groups/*-*/checkpoint"),
+        ("retired/node-2.0b5c.1/node.json", "retired/node-*.*.*/node.json"),
     ],
 )
-def test_a_path_has_its_kind(path: str, kind: str | None) -> None:
+def test_a_kind_of_file_is_the_same_in_every_run(path: str, kind: str) -> None:
     assert sabotage.kind_of(f"/data/1/{path}".rstrip("/"), "/data/1") == kind
 
 
@@ -93,9 +77,9 @@ def die(root: pathlib.Path, file: str, **environ: str) -> int:
 @pytest.mark.parametrize(
     ("point", "written"),
     [
-        ("before pwrite identity 2", b"abcd"),
-        ("during pwrite identity 2", b"abcdab"),
-        ("after pwrite identity 2", b"abcdabcd"),
+        ("before pwrite node.json 2", b"abcd"),
+        ("during pwrite node.json 2", b"abcdab"),
+        ("after pwrite node.json 2", b"abcdabcd"),
     ],
 )
 def test_a_process_ends_at_its_point_and_nowhere_else(
@@ -106,10 +90,11 @@ def test_a_process_ends_at_its_point_and_nowhere_else(
     assert (tmp_path / "node.json").read_bytes() == written
 
 
-def test_a_durable_step_that_is_in_no_list_ends_the_process(tmp_path: pathlib.Path) -> None:
-    seen = str(tmp_path / "seen")
-    assert die(tmp_path, "notes.txt", QUORATE_CRASH_SEEN=seen) == sabotage.EXIT_UNLISTED
-    assert die(tmp_path, "notes.txt") == 0, "but only where points are wanted"
+def test_a_new_kind_of_file_has_crash_points_without_being_listed(tmp_path: pathlib.Path) -> None:
+    assert die(tmp_path, "notes.7.txt", QUORATE_CRASH_SEEN=str(tmp_path / "seen")) == 0
+    last = (tmp_path / "seen").read_text().splitlines()[-1]
+    assert last == "after pwrite notes.*.txt"
+    assert die(tmp_path, "notes.8.txt", QUORATE_CRASH_POINT=last) == sabotage.EXIT_CRASHED
 
 
 def test_each_point_that_is_passed_is_noted_once(tmp_path: pathlib.Path) -> None:
@@ -118,7 +103,7 @@ def test_each_point_that_is_passed_is_noted_once(tmp_path: pathlib.Path) -> None
         replace_file(disk, str(tmp_path), "node.json", b"{}")
     noted = (tmp_path / "seen").read_text().splitlines()
     assert len(noted) == len(set(noted)) == 13
-    assert "after rename identity" in noted
+    assert "after rename node.json" in noted
 
 
 def test_an_operation_fails_for_as_long_as_the_file_says_so(tmp_path: pathlib.Path) -> None:

@@ -4,16 +4,15 @@ Only `broker.sabotaged`, a separate command line, activates them. The product's 
 rejects the environment variables below with an error (`config.load`), so they are never active by
 mistake.
 
-    QUORATE_CRASH_POINT=after sync checkpoint 3   the process ends there immediately, without output
+    QUORATE_CRASH_POINT=after sync progress 3     the process ends there immediately, without output
     QUORATE_CRASH_SEEN=FILE                       each point when it is first passed, one per line
     QUORATE_SABOTAGE=FILE                         JSON that is read again when it changes: `Trouble`
 
 A crash point consists of a moment (`before`, `after`, or `during`: half of the bytes are written,
 half of the files are deleted), an operation of the `Disk` protocol that changes something, a kind
-of file, and the number of the occurrence. The list is complete by construction: every change goes
-through `SabotagedDisk`, and with one of the first two variables set, a change that is not in
-`STEPS` ends the process with EXIT_UNLISTED. Read next: `harnesses.crashes`, which crashes a cluster
-at each point.
+of file, and the number of the occurrence. No list of the points exists: every change goes through
+`SabotagedDisk`, which notes the points that a broker passes. Read next: `harnesses.crashes`, which
+crashes a cluster at each of them.
 """
 
 from __future__ import annotations
@@ -35,37 +34,11 @@ from quorate_broker.core.log.disk import Buffer, OsDisk, Unsynced, sync_each
 from quorate_broker.shared.clock import SystemClock
 
 EXIT_CRASHED = 91
-EXIT_UNLISTED = 92
 _MIB = 1 << 20
 POINT, SEEN, TROUBLE = "QUORATE_CRASH_POINT", "QUORATE_CRASH_SEEN", "QUORATE_SABOTAGE"
 
-_GROUP = r"[0-9a-f]{8}-[0-9a-f-]{27}-\d+"
-KINDS: Mapping[str, re.Pattern[str]] = {
-    "lock": re.compile(r"LOCK"),
-    "ballast": re.compile(r"disk-reserve"),
-    "identity": re.compile(r"((node|starts|cluster)\.json|clone|copied)(\.tmp)?"),
-    "progress": re.compile(r"progress"),
-    "settings": re.compile(r"settings\.json(\.tmp)?"),
-    "journal": re.compile(r"raft/state\.log(\.tmp)?"),
-    "spare": re.compile(r"raft/metadata(\.tmp)?"),
-    "segment": re.compile(rf"groups/{_GROUP}/\d+\.log"),
-    "index": re.compile(rf"groups/{_GROUP}/\d+\.qindex"),
-    "copy": re.compile(rf"groups/{_GROUP}/\d+\.log\.copy"),
-    "cut": re.compile(rf"groups/{_GROUP}/\d+\.\d+-\d+\.[0-9a-f]{{8}}\.cut"),
-    "cleaned": re.compile(rf"groups/{_GROUP}/\d+\.(log|qindex)\.cleaned"),
-    "checkpoint": re.compile(rf"groups/{_GROUP}/checkpoint(\.tmp)?"),
-    "state": re.compile(rf"groups/{_GROUP}/state(\.tmp)?"),
-    "group-folder": re.compile(rf"groups/{_GROUP}"),
-    "deleting": re.compile(r"deleting"),
-    "groups": re.compile(r"groups"),
-    "raft": re.compile(r"raft"),
-    "retired": re.compile(rf"retired(/({_GROUP}|node-\d+)\.[\w.-]+(/[\w.]+)?)?"),
-    "data": re.compile(r"|\.\.(/\.\.)*"),  # the data directory and its parents
-}
-"""Kinds of files below the data directory. A rename is classified by its target."""
-
-Step = tuple[str, str]
-"""A durable step, as (operation, kind of file)."""
+_IDENTIFIER = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}|\b[0-9a-f]*[0-9][0-9a-f]*\b")
+"""A UUID or a number in a file's name."""
 
 
 class Trouble(msgspec.Struct, frozen=True):
@@ -98,14 +71,14 @@ class Point:
 
     @classmethod
     def parse(cls, text: str) -> Point:
-        """Parses `after sync segment` or `after sync segment 3`; raises ValueError."""
+        """Parses `after sync progress` or `after sync progress 3`; raises ValueError."""
         words = text.split()
         if len(words) == 3:
             words.append("1")
         if len(words) != 4 or not words[3].isdigit():
             raise ValueError(f"{text!r} is no crash point: before|during|after operation kind nth")
         point = cls(words[0], words[1], words[2], int(words[3]))
-        if (point.moment, point.operation, point.kind) not in all_points():
+        if point.operation not in OPERATIONS or point.moment not in list_moments(point.operation):
             raise ValueError(f"{text!r} is no crash point that a broker can reach")
         return point
 
@@ -127,6 +100,8 @@ OPERATIONS = (
     "unlink",
 )
 """Operations that change a disk; `create` is `open(create=True)`."""
+DIVISIBLE = ("pwrite", "rmtree")
+"""Operations that a crash can leave half done."""
 LOOKS = (
     *(
         "file_identity",
@@ -150,68 +125,18 @@ LOOKS = (
 )
 """Operations that change nothing and have no crash points."""
 
-STEPS: tuple[Step, ...] = (
-    ("mkdirs", "data"),
-    ("lock", "lock"),
-    ("create", "ballast"),
-    ("preallocate", "ballast"),
-    *((operation, "identity") for operation in ("create", "truncate", "pwrite", "sync", "rename")),
-    *((operation, "settings") for operation in ("create", "truncate", "pwrite", "sync", "rename")),
-    *((operation, "progress") for operation in ("create", "pwrite", "sync")),
-    ("sync_dir", "data"),
-    ("mkdirs", "raft"),
-    *((operation, "journal") for operation in ("create", "truncate", "pwrite", "sync", "rename")),
-    ("preallocate", "journal"),
-    *((operation, "spare") for operation in ("create", "truncate", "pwrite", "sync", "rename")),
-    ("sync_dir", "raft"),
-    ("mkdirs", "groups"),
-    ("mkdirs", "group-folder"),
-    *((op, "checkpoint") for op in ("create", "truncate", "pwrite", "sync", "rename")),
-    ("sync_dir", "group-folder"),
-    *((op, "segment") for op in ("create", "preallocate", "pwrite", "truncate", "sync")),
-    ("rename", "segment"),
-    ("unlink", "segment"),
-    *((operation, "index") for operation in ("create", "pwrite", "truncate", "sync", "unlink")),
-    *((operation, "copy") for operation in ("create", "truncate", "pwrite", "sync")),
-    *((op, "cleaned") for op in ("create", "truncate", "pwrite", "sync")),
-    ("rename", "index"),
-    *((operation, "state") for operation in ("create", "truncate", "pwrite", "sync", "rename")),
-    ("rename", "deleting"),
-    ("rmtree", "deleting"),
-    ("sync_dir", "groups"),
-    ("mkdirs", "retired"),
-    ("rename", "retired"),
-    ("sync_dir", "retired"),
-)
-"""Every durable step of a broker."""
+
+def list_moments(operation: str) -> tuple[str, ...]:
+    """The moments at which a broker can crash in an operation."""
+    return ("before", "during", "after") if operation in DIVISIBLE else ("before", "after")
 
 
-RARE: tuple[Step, ...] = (
-    *(("unlink", "checkpoint"), ("unlink", "cleaned"), ("unlink", "state")),
-    *(("truncate", "ballast"), ("sync", "ballast"), ("unlink", "copy"), ("truncate", "journal")),
-    ("rmtree", "group-folder"),
-    *((operation, "cut") for operation in ("create", "pwrite", "sync", "unlink")),
-    *((operation, "retired") for operation in ("create", "truncate", "pwrite", "sync")),
-)
-"""Steps that occur only after a crash, with a full disk or in `recover`. For example, the next
-start deletes incomplete files and keeps torn bytes. No scenario reaches these steps by itself."""
+def kind_of(path: str, root: str) -> str:
+    """The kind of a file: its path in the data directory, with `*` for each UUID and number.
 
-
-def all_points() -> list[tuple[str, str, str]]:
-    """(moment, operation, kind) of each crash point."""
-    moments = dict.fromkeys(("pwrite", "rmtree"), ("before", "during", "after"))
-    return [
-        (moment, operation, kind)
-        for operation, kind in STEPS
-        for moment in moments.get(operation, ("before", "after"))
-    ]
-
-
-def kind_of(path: str, root: str) -> str | None:
-    """The kind of a path below the data directory; None for an unknown one."""
-    name = posixpath.relpath(path, root)
-    name = "" if name == "." else name
-    return next((kind for kind, pattern in KINDS.items() if pattern.fullmatch(name)), None)
+    A rename has the kind of its target.
+    """
+    return _IDENTIFIER.sub("*", posixpath.relpath(path, root))
 
 
 class Saboteur:
@@ -242,11 +167,6 @@ class Saboteur:
         except FileNotFoundError:  # a test may also remove the file between the two calls
             return Trouble()
         return self._trouble
-
-    def unlisted(self, what: str) -> None:
-        """Ends the process at a durable step without a crash point: the list is incomplete."""
-        if self._point is not None or self._seen_file is not None:
-            end(EXIT_UNLISTED, f"a durable step that is in no list of crash points: {what}")
 
     def passes(self, moment: str, operation: str, kind: str) -> bool:
         """Whether to crash here; `during` is checked before the bytes are written."""
@@ -390,14 +310,9 @@ class SabotagedDisk(OsDisk):
     # -- fault injection
 
     def _kind(self, path: str) -> str:
-        kind = kind_of(path, self._root)
-        if kind is None:
-            self._saboteur.unlisted(path)
-        return kind or "unlisted"
+        return kind_of(path, self._root)
 
     def _before(self, operation: str, kind: str) -> None:
-        if (operation, kind) not in (*STEPS, *RARE):
-            self._saboteur.unlisted(f"{operation} {kind}")
         if operation in self._saboteur.trouble.fails:
             raise OSError(errno.EIO, "as the test wishes")
         self._passes("before", operation, kind)

@@ -1,10 +1,11 @@
 """Crashes a broker at a durable step, restarts it, and checks that no data is missing.
 
 A course is a fixed scenario that makes a broker take its durable steps: a new disk, a cluster
-formed, topics created and deleted, segments filled, a kill, a recovery, a clean stop. It runs once
-for each crash point; when the broker crashes there, it is restarted and the scenario continues. At
-the end every acknowledged value must be there exactly once, at its acknowledged offset. Read next:
-`sabotage` for the crash points, `processes` for the brokers.
+formed, topics created and deleted, segments filled, a kill, a recovery, a clean stop. A run without
+a crash finds the crash points. The course then runs once for each point; when the broker crashes
+there, it is restarted and the scenario continues. At the end every acknowledged value must be there
+exactly once, at its acknowledged offset. Read next: `sabotage` for the crash points, `processes`
+for the brokers.
 """
 
 from __future__ import annotations
@@ -372,26 +373,18 @@ def _rot_checkpoints(data: pathlib.Path) -> None:
         file.write_bytes(content)
 
 
-COURSES: Mapping[Course, frozenset[sabotage.Step]] = {
-    housekept: frozenset(
-        {
-            *((op, "cleaned") for op in ("create", "truncate", "pwrite", "sync")),
-            ("rename", "index"),
-            *((op, "state") for op in ("create", "truncate", "pwrite", "sync", "rename")),
-            ("unlink", "segment"),
-            ("unlink", "index"),
-        }
-    ),
-    among_three: frozenset(step for step in sabotage.STEPS if step[1] in ("retired", "progress")),
-    alone: frozenset(sabotage.STEPS),
-}
-"""The steps of each scenario. For each step, the first scenario that contains it is used."""
+COURSES: Sequence[Course] = (alone, housekept, among_three)
+"""The scenarios, cheapest first."""
 
 
-def course_of(point: sabotage.Point) -> Course:
-    """The scenario in which a broker reaches this crash point."""
-    step = (point.operation, point.kind)
-    return next(course for course, steps in COURSES.items() if step in steps)
+def find_points(course: Course, folder: pathlib.Path) -> set[sabotage.Point]:
+    """Returns the crash points that a broker passes in each of two runs of a scenario.
+
+    A step that only one run takes depends on timing, so a later run may not crash there.
+    """
+    outcomes = [course(folder / run, None) for run in ("first", "second")]
+    assert [fault for outcome in outcomes for fault in outcome.faults] == []
+    return set(map(sabotage.Point.parse, outcomes[0].seen & outcomes[1].seen))
 
 
 class Topics:
