@@ -11,13 +11,13 @@ NODES ?= 1
 # Without cached bytecode, every broker that a test starts compiles all its modules first.
 unexport PYTHONDONTWRITEBYTECODE
 # Some tests call make, and must not inherit the selection of the run that contains them.
-unexport MAKEFLAGS PARTS DEADLINE BASE
+unexport MAKEFLAGS PARTS DEADLINE BASE TURN
 # Prints the sentence in which the documentation states how long the current target takes.
 SAY_DURATION = @grep -h '^On two cores, `make $@` takes' README.md tests/README.md
 
 .PHONY: help setup setup-python dev demo demo-down cluster cluster-down kubeconfig images test test-all test-changed \
 	test-unit test-sim \
-	test-process test-containers test-charts test-e2e test-conformance test-suites test-full lint generate bench \
+	test-process test-containers test-charts test-e2e test-conformance test-suites test-slice test-full lint generate bench \
 	bench-commits bench-quick sim sim-replay sim-operator sim-operator-replay chaos
 
 help: ## List the targets
@@ -96,6 +96,9 @@ test-conformance: setup ## Test against third-party software (installs Maven and
 
 test-suites: setup ## Run the test suites of Kafka clients against Apache Kafka and Quorate (needs Maven and Java)
 	@.venv/bin/python tests/suites/run.py
+
+test-slice: setup-python ## Run a slice of the long tests, which changes with each commit: make test-slice [TURN=7]
+	@$(BED) test-slice $(TURN:%=--turn %) $(DEADLINE:%=--deadline %)
 
 test-full: setup-python ## Run every test, including the long ones; an interrupted run resumes: make test-full [PARTS="chaos fuzzing"]
 	@$(BED) test --full $(PARTS)

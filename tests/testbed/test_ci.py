@@ -1,6 +1,8 @@
 """CI keeps its time: what `.ci/run` always runs, the order of the other parts, and the deadline."""
 
+import collections
 import dataclasses
+import itertools
 import math
 import os
 import re
@@ -15,10 +17,10 @@ from typer.testing import CliRunner
 
 from quorate_testbed import __main__ as commands
 from quorate_testbed import paths, shell
-from quorate_testbed.suite import changed, order, parts, runner
+from quorate_testbed.suite import changed, order, parts, runner, slices
 from quorate_testbed.suite.deadline import Deadline
 from quorate_testbed.suite.needs import Need
-from quorate_testbed.suite.parts import Part, Track
+from quorate_testbed.suite.parts import WIDTHS, Part, Track
 from quorate_testbed.suite.tiers import Tier
 
 TEST_ALL = parts.select([], [Tier.ALL])
@@ -52,13 +54,14 @@ def test_ci_always_runs_the_newcomers_steps_and_counts_the_deadline_from_its_sta
 ) -> None:
     done = run_script(tmp_path)
     assert done.returncode == 0
-    assert done.stdout.splitlines()[:5] == [
+    assert done.stdout.splitlines()[:6] == [
         *("first-minute", "make demo", "make demo-down", "make test"),
         f"make test-all DEADLINE={START_S + 55 * 60}",
+        f"make test-slice DEADLINE={START_S + 55 * 60}",
     ]
 
 
-@pytest.mark.parametrize("target", ["demo", "test", "test-all"])
+@pytest.mark.parametrize("target", ["demo", "test", "test-all", "test-slice"])
 def test_ci_goes_on_after_a_failure_and_fails_at_the_end(target: str, tmp_path: Path) -> None:
     done = run_script(tmp_path, failing=target)
     assert done.returncode == 1
@@ -122,6 +125,43 @@ def test_no_part_starts_after_the_deadline_and_none_of_those_counts_as_passed(
         "not run: second: the time was up before its turn",
         "total: 1 passed, 0 failed; parts not run: second",
     ]
+
+
+def test_successive_slices_reach_every_long_part_and_start_all_their_parts_at_once() -> None:
+    long = parts.select([], [Tier.FULL])
+    chosen = [slices.choose(long, turn) for turn in range(100, 100 + len(long))]
+    assert {part.label for group in chosen for part in group} == {part.label for part in long}
+    assert all(first != second for first, second in itertools.pairwise(chosen))
+    for group in chosen:
+        tracks = collections.Counter(part.track for part in group)
+        assert len(tracks.keys() - {Track.BACKGROUND}) == 1
+        assert all(count <= WIDTHS[track] for track, count in tracks.items())
+
+
+def test_each_turn_begins_a_part_at_another_test(make_part: Callable[[str, str], Part]) -> None:
+    part = make_part("long", "".join(f"def test_{number}(): ...\n" for number in range(50)))
+    first_tests = set()
+    for turn in range(3):
+        turned = dataclasses.replace(part, options=(*part.options, f"--turn={turn}"))
+        assert runner.run([turned], deadline=Deadline(math.inf, time.time(), math.inf))
+        _, only = (paths.TEST_OUTPUT / part.tier / "long.tsv").read_text().splitlines()
+        first_tests.add(only.rpartition("::")[2])
+    assert len(first_tests) == 3
+
+
+@pytest.mark.parametrize("late_s", [-HOUR_S, 0, 19 * 60, HOUR_S])
+def test_a_slice_is_short_and_ends_within_the_time_of_ci(
+    late_s: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    runs = []
+    monkeypatch.setattr(runner, "run", lambda chosen, deadline: runs.append((chosen, deadline)))
+    monkeypatch.setattr(time, "time", lambda: START_S + late_s)
+    make = ["make", "-sn", "test-slice", f"DEADLINE={START_S}", "TURN=7"]
+    command = shell.run(make, directory=paths.REPOSITORY).splitlines()[-1]
+    CliRunner().invoke(commands.app, command.split()[1:])
+    ((chosen, deadline),) = runs
+    assert {(part.tier, part.options[-1]) for part in chosen} == {(Tier.FULL, "--turn=7")}
+    assert deadline.end_s <= min(Deadline.at(START_S).end_s, START_S + late_s + 11 * 60)
 
 
 def test_a_part_that_runs_too_long_stops_after_its_current_test(

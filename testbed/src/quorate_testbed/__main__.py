@@ -4,6 +4,7 @@ Read the functions from top to bottom: cluster, images, demo, tests.
 """
 
 import sys
+import time
 from pathlib import Path
 from typing import Annotated
 
@@ -15,7 +16,7 @@ from quorate_testbed import demo as demos
 from quorate_testbed.progress import BedError, console
 from quorate_testbed.release import files as release_files
 from quorate_testbed.shell import CommandError
-from quorate_testbed.suite import changed, order, parts, runner
+from quorate_testbed.suite import changed, order, parts, runner, slices
 from quorate_testbed.suite.deadline import NEVER, Deadline
 from quorate_testbed.suite.tiers import Tier
 
@@ -98,6 +99,20 @@ def run_tests(
         selected = order.for_change(selected, base)
         limits = Deadline.at(deadline)
     if not runner.run(selected, resume=Tier.FULL in wanted, deadline=limits):
+        sys.exit(1)
+
+
+@app.command("test-slice")
+def run_slice(
+    turn: Annotated[int | None, typer.Option(help="Default: the number of commits.")] = None,
+    deadline: Annotated[float | None, typer.Option(help="As for the command test.")] = None,
+) -> None:
+    """Run a slice of the long tests for some minutes. Each commit has another slice."""
+    turn = order.count_commits() if turn is None else turn
+    selected = slices.choose(parts.select([], [Tier.FULL]), turn)
+    print(f"`make test-slice TURN={turn}` runs: {', '.join(part.label for part in selected)}.")
+    limits = NEVER if deadline is None else Deadline.at(deadline)
+    if not runner.run(selected, deadline=limits.for_slice(time.time())):
         sys.exit(1)
 
 

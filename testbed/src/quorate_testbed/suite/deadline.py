@@ -10,6 +10,8 @@ from typing import Self
 
 FINISH_PART_S = 20 * 60
 FINISH_TEST_S = 5 * 60
+SLICE_S = 6 * 60
+"""For how long a slice of the long tests starts tests. A CI run should stay below an hour."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +29,11 @@ class Deadline:
     def at(cls, last_part_s: float) -> Self:
         last_test_s = last_part_s + FINISH_PART_S
         return cls(last_part_s, last_test_s, last_test_s + FINISH_TEST_S)
+
+    def for_slice(self, now_s: float) -> Self:
+        """Returns the times of a slice of the long tests. It ends no later than this run."""
+        last_test_s = min(now_s + SLICE_S, self.last_test_s)
+        return type(self)(last_test_s, last_test_s, last_test_s + FINISH_TEST_S)
 
 
 NEVER = Deadline.at(math.inf)

@@ -98,9 +98,13 @@ def find_base(base: str) -> str:
     return _ask_git("rev-list", "-1", "--first-parent", f"--min-age={newest_s - RECENT_S}", "HEAD")
 
 
+def count_commits() -> int:
+    return int(_ask_git("rev-list", "--count", "HEAD") or 0)
+
+
 def for_change(parts: Sequence[Part], base: str) -> list[Part]:
     """Arranges the parts for the change in this repository, and prints the result."""
-    turn = int(_ask_git("rev-list", "--count", "HEAD") or 0)
+    turn = count_commits()
     if commit := find_base(base):
         is_affected = can_affect(changed.files_since(commit), changed.read_sources())
         names = dict.fromkeys(part.name for part in parts if is_affected(part))

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from quorate_testbed import paths
-from quorate_testbed.suite import process_tree, tiers
+from quorate_testbed.suite import process_tree, slices, tiers
 from quorate_testbed.suite.tiers import Tier
 
 TEST_FILES = "test_*.py"
@@ -31,6 +31,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--tier", type=Tier, default=Tier.TEST, help="with --area: only this tier")
     parser.addoption("--shard", default="1/1", help="with --area: only the N-th of M shares")
     parser.addoption("--durations-file", type=Path, help="write each test's wall and CPU time")
+    parser.addoption("--turn", type=int, help="begin at the test that this number draws")
     parser.addoption("--stop-after", type=float, help="start no test after so many seconds")
 
 
@@ -100,6 +101,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if others:
         items[:] = kept
         config.hook.pytest_deselected(items=others)
+    if (turn := config.getoption("--turn")) is not None:
+        items[:] = slices.rotate(items, turn)
 
 
 @pytest.hookimpl(wrapper=True)
