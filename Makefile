@@ -114,7 +114,6 @@ generate: setup ## Regenerate crds/, the cluster chart's schema, deploy/operator
 		$(foreach kind,brokerclusters brokertopics brokerusers brokerbackups brokermirrors,crds/quorate.dev_$(kind).yaml \
 		charts/quorate-crds/files/quorate.dev_$(kind).yaml)
 	@.venv/bin/python -m quorate_operator.model.values_schema charts/quorate-cluster/values.schema.json
-	@cp $(addprefix broker/src/quorate_broker/cli/,shared.py printing.py) operator/src/quorate_operator/cli
 	@.venv/bin/python -m quorate_testbed.generators.manifests
 	@.venv/bin/python -m quorate_testbed.generators.reference
 

@@ -6,7 +6,8 @@ error and exits with code 2, before anything is changed. SIGTERM and SIGINT set 
 the node transfer partition leadership to other brokers and stop. Read next: `node` (a broker),
 `flanking` (a flanking node), `dev`, `inspection`.
 
-Each command imports only the modules that it needs, so that nodes start fast.
+`cli.local_broker` passes a few commands on to `quorate`. Each command imports only the modules that
+it needs, so that nodes start fast.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ import sys
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from quorate_broker.cli import local_broker
 from quorate_broker.cli.grammar.broker import CONTAINER_DATA, CONTAINER_DEFAULTS, OPTIONS
 from quorate_broker.cli.kafka_image import files as image_files
 from quorate_broker.cli.printing import prepare_output, printing
@@ -319,57 +321,6 @@ def inspect_directory(chosen: argparse.Namespace) -> NoReturn:
     sys.exit(1 if report.all_damage else 0)
 
 
-def recover(chosen: argparse.Namespace) -> NoReturn:
-    """Recover a cluster after the permanent loss of a majority of its disks.
-
-    Lists the surviving replicas and possible data loss, and asks for confirmation before it changes
-    anything. Then each partition continues from its most complete replica. Brokers with new, empty
-    disks join automatically afterwards.
-
-    Waits a minute for brokers that do not answer. A lost broker without a new disk must be named
-    with --lost; its old disk is never used again. The command may be repeated after an
-    interruption.
-
-    Exit code 0: done, or nothing to do; 1: refused, or no response; 2: not confirmed.
-    """
-    from quorate_broker.cli import recover as recovery
-
-    _call_admin_api(recovery.run_for_broker, chosen)
-
-
-def list_deleted_topics(chosen: argparse.Namespace) -> NoReturn:
-    """List deleted topics that can be restored, in the order of their deletion."""
-    from quorate_broker.cli import undelete as restoring
-
-    _call_admin_api(restoring.run, chosen)
-
-
-def undelete(chosen: argparse.Namespace) -> NoReturn:
-    """Restore a deleted topic, with its records, offsets, settings and consumer groups' positions.
-
-    If several deleted topics have that name, the most recently deleted one is restored; give an id
-    to restore another. If the name is in use, the topic is restored as NAME-restored, unless --as
-    gives a name.
-
-    Exit code 0: done; 1: refused, or no response.
-    """
-    from quorate_broker.cli import undelete as restoring
-
-    _call_admin_api(restoring.run, chosen)
-
-
-def _call_admin_api(
-    command: Callable[[argparse.Namespace], int], chosen: argparse.Namespace
-) -> NoReturn:
-    from quorate_broker.interfaces.web.admin_client import RefusedError, UnreachableError
-
-    try:
-        sys.exit(command(chosen))
-    except (RefusedError, UnreachableError) as error:
-        print(f"quorate-broker: {error}", file=sys.stderr)
-        sys.exit(1)
-
-
 def _data_directory_hint(path: str) -> str:
     """Return a hint if `path` is the directory of a `dev` cluster, or is empty."""
     folder = pathlib.Path(path)
@@ -390,7 +341,7 @@ def show_completion(chosen: argparse.Namespace) -> None:
     print(shtab.complete(_parser(), chosen.shell))
 
 
-COMMANDS: dict[str, Callable[[argparse.Namespace], None] | str] = {
+COMMANDS: dict[str, Callable[[argparse.Namespace], None]] = {
     "run": run,
     "run-as-kafka": run_as_kafka,
     "dev": dev,
@@ -398,13 +349,9 @@ COMMANDS: dict[str, Callable[[argparse.Namespace], None] | str] = {
     "config": show_settings,
     "config check": check_settings,
     "inspect": inspect_directory,
-    "recover": recover,
-    "topics": "List deleted topics, and restore them.",
-    "topics deleted": list_deleted_topics,
-    "topics undelete": undelete,
     "completion": show_completion,
 }
-"""Each command's function, whose docstring is its help, or the help of a family of commands."""
+"""Each command's function, whose docstring is its help."""
 
 
 class _Parser(argparse.ArgumentParser):
@@ -439,18 +386,21 @@ def _find_command(words: Sequence[str]) -> str | None:
             return f"quorate {name}"
     typed = " ".join(words[:2]) if words[0] in COMMANDS else words[0]
     meant = suggestions.find_similar(typed, COMMANDS)
+    if not meant and (meant := suggestions.find_similar(" ".join(words[:2]), index.COMMANDS)):
+        return f"quorate {meant}"
     return meant and f"quorate-broker {meant}"
 
 
 def _parser() -> argparse.ArgumentParser:
     about = "A Kafka-compatible message broker that replicates with Raft."
-    root = _Parser("quorate-broker", description=about, allow_abbrev=False)
+    others = "To administer a cluster, use `quorate`."
+    root = _Parser("quorate-broker", description=about, epilog=others, allow_abbrev=False)
     root.add_argument("--version", action=Version, nargs=0, help="Print the version.")
     families = {"": root.add_subparsers(metavar="COMMAND", required=True)}
     parsers = {}
     for name, handler in COMMANDS.items():
         family, _, word = name.rpartition(" ")
-        text = handler if isinstance(handler, str) else inspect.getdoc(handler) or ""
+        text = inspect.getdoc(handler) or ""
         parser = parsers[name] = families[family].add_parser(
             word,
             help=text.partition("\n")[0],
@@ -465,9 +415,7 @@ def _parser() -> argparse.ArgumentParser:
                 {"action": "store_true"} if metavar == "" else {"metavar": metavar}
             )
             parser.add_argument(*option.flags, help=option.about, **kind, **option.more)
-        if isinstance(handler, str):
-            families[name] = parser.add_subparsers(metavar="COMMAND", required=True)
-        elif handler is show_settings:
+        if handler is show_settings:
             families[name] = parser.add_subparsers(metavar="[check FILE]")
     processor_options.add_to_dev(parsers["dev"].add_argument)
     processor_options.add_processing(parsers["processor"].add_argument)
@@ -487,9 +435,17 @@ def _choose_in_image(words: Sequence[str]) -> Sequence[str]:
 def main(arguments: Sequence[str] | None = None) -> None:
     """The console script."""
     prepare_output()
+    try:
+        _run_command(sys.argv[1:] if arguments is None else arguments)
+    except KeyboardInterrupt:  # a server has not installed its signal handlers yet
+        sys.exit(128 + signal.SIGINT)
+
+
+def _run_command(words: Sequence[str]) -> None:
     with printing("quorate-broker"):
+        if local_broker.is_passed_on(words):
+            sys.exit(local_broker.run(words))
         parser = _parser()
-        words = sys.argv[1:] if arguments is None else arguments
         if not words:
             parser.print_help(sys.stderr)  # argparse's error would not list the commands
         elif words[0] not in ("run", "processor") and os.path.exists(image_files.RUN):
@@ -497,16 +453,12 @@ def main(arguments: Sequence[str] | None = None) -> None:
         chosen = parser.parse_args(words)
         if chosen.handler is dev and chosen.container:
             chosen = parser.parse_args([words[0], *CONTAINER_DEFAULTS, *words[1:]])
-        servers = (run, run_as_kafka, dev, processor)
-        if chosen.handler not in (*servers, recover, list_deleted_topics, undelete):
+        if chosen.handler not in (run, run_as_kafka, dev, processor):
             chosen.handler(chosen)
             return
-    try:
-        # Run these commands outside of `printing`, which would report their I/O errors as failed
-        # writes to stdout.
-        chosen.handler(chosen)
-    except KeyboardInterrupt:  # Ctrl-C arrived before a signal handler was installed
-        sys.exit(128 + signal.SIGINT)
+    # Servers run outside of `printing`, which would report their I/O errors as failed writes to
+    # stdout.
+    chosen.handler(chosen)
 
 
 if __name__ == "__main__":

@@ -141,7 +141,7 @@ def test_records_and_schemas_move_in_and_no_secret_is_shown(quorate, service, ol
         run("mirror alter kafka --source-config client.properties --schemas rest")
         eventually(lambda: "int" in run("schemas list"), "the first schema", PATIENCE_S)
         register("long")
-        run("mirror promote kafka --allow-writable-source --yes")
+        run("mirror promote kafka --accept writable-source --yes")
         assert "the same 2 versions" in run(f"{compare} --other-password-file password")
         run(f"mirror alter kafka --source {old.bootstrap} --schemas no", 1)
         pathlib.Path("plain").write_text(f"bootstrap.servers={old.bootstrap}")

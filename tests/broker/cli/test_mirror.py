@@ -111,7 +111,7 @@ def test_a_mirror_is_checked_created_changed_promoted_and_deleted(quorate, sites
     assert "has no topic 'odrers'" in quorate("mirror promote east --topic odrers --yes", 1)
     quorate("mirror resume east")
     assert "Add --yes" in quorate("mirror promote east", 1)
-    assert "promoted" in quorate("mirror promote east --allow-writable-source --yes")
+    assert "promoted" in quorate("mirror promote east --accept writable-source --yes")
     assert "Compared 4 offsets" in quorate("mirror compare east")
     quorate("mirror delete east --yes")
     assert quorate("consume orders --until-end").split() == ["one", "two"] * 2

@@ -60,7 +60,7 @@ def test_only_commands_and_options_that_exist_are_suggested() -> None:
     ("line", "advice"),
     [
         ("inspcet", "`quorate-broker inspect`"),
-        ("topics undelte a", "`quorate-broker topics undelete`"),
+        ("topics undelte a", "`quorate topics undelete`"),
         ("topics list", "`quorate topics list`"),
         ("dev --nodse 1", "did you mean --nodes?"),
     ],

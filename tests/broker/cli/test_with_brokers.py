@@ -176,7 +176,7 @@ def test_a_search_shows_its_progress_and_is_cancelled(quorate, monkeypatch) -> N
     fill(quorate, "haystack", 10)
     monkeypatch.setattr(output, "LOGGED_PROGRESS_MS", 0)
     quorate("consume haystack -e --value 7")
-    assert "[####################] 100% Found 1 record in 10" in quorate.printed
+    assert "s] 100% Found 1 record in 10" in quorate.printed
 
     async def interrupt(consumer) -> None:
         raise KeyboardInterrupt

@@ -95,7 +95,7 @@ def test_in_a_cluster_with_tls_the_command_signs_in_by_a_certificate_of_the_pod(
         "--admin=https://orders-broker-2.orders-brokers.shop.svc:9644",
         "--cacert=/etc/quorate-tls/clients-ca.crt",
         "--cert=/etc/quorate-tls/admin.crt",
-        "--key=/etc/quorate-tls/admin.key",
+        "--cert-key=/etc/quorate-tls/admin.key",
     ]
 
 

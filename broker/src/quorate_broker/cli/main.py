@@ -11,10 +11,12 @@ import importlib
 import os
 import signal
 import sys
+from argparse import Namespace
 from collections.abc import Sequence
 
 from quorate_broker.cli import output, parsing
 from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.grammar.table import Command
 from quorate_broker.cli.printing import prepare_output, printing
 
 EXIT_FAILED = 1
@@ -27,7 +29,11 @@ def run(words: Sequence[str]) -> int:
 
         completion.complete(os.environ)
         return 0
-    command, chosen = parsing.parse(words)
+    return execute(*parsing.parse(words))
+
+
+def execute(command: Command, chosen: Namespace, unconfirmed_code: int = EXIT_FAILED) -> int:
+    """Call the function of a parsed command, and return the exit code."""
     module, _, name = command.function.partition(":")
     function = getattr(importlib.import_module(module), name)
     try:
@@ -36,7 +42,7 @@ def run(words: Sequence[str]) -> int:
     except output.CommandError as error:
         sys.stdout.flush()
         output.note(f"quorate: {error}", *getattr(error, "__notes__", ()))
-        return EXIT_FAILED
+        return unconfirmed_code if isinstance(error, output.UnconfirmedError) else EXIT_FAILED
     return 0
 
 

@@ -10,24 +10,28 @@ import contextlib
 import datetime
 import functools
 import json
-import shutil
 import sys
-import unicodedata
 from argparse import Namespace
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate_broker.shared.clock import SystemClock
 from quorate_broker.shared.text import escape
 
+if TYPE_CHECKING:
+    from quorate_broker.cli.progress_line import ProgressLine
+
 Json = dict[str, Any]
-BAR_COLUMNS = 20
 PROGRESS_MS = 200
 LOGGED_PROGRESS_MS = 5_000
 
 
 class CommandError(Exception):
     """The command failed. The message says why, and what the user can do."""
+
+
+class UnconfirmedError(CommandError):
+    """The user has not agreed to a change."""
 
 
 def size(count: float) -> str:
@@ -56,7 +60,10 @@ def age(time: str) -> str:
 
 
 def table(rows: Sequence[Json], empty: str = "") -> list[str]:
-    """Format the rows as a table, with their keys as headings. Without rows, return `empty`."""
+    """Format the rows as a table, with their keys as headings. Without rows, return `empty`.
+
+    Each row is one whole line, also on a narrow terminal, because users copy names and pipe rows.
+    """
     if not rows:
         return [empty] if empty else []
     cells = [[name.upper().replace("_", "-") for name in rows[0]]]
@@ -78,10 +85,11 @@ def _cell(value: object) -> str:
 
 def _width(text: str) -> int:
     """The number of terminal columns that the text takes."""
-    if text.isascii():
+    if text.isascii():  # the import would slow down most commands by a tenth
         return len(text)
-    spacing = (one for one in text if not unicodedata.combining(one))
-    return sum(2 if unicodedata.east_asian_width(one) in "WF" else 1 for one in spacing)
+    from rich.cells import cell_len
+
+    return cell_len(text)
 
 
 def show(chosen: Namespace, value: object, lines: Iterable[str]) -> None:
@@ -121,20 +129,21 @@ def confirm(chosen: Namespace, question: str, preview: Sequence[str] = ()) -> No
         return
     note(*preview)
     if sys.stdin is None or not sys.stdin.isatty():
-        raise CommandError(f"{question} Add --yes to confirm. Nothing was changed.")
+        raise UnconfirmedError(f"{question} Add --yes to confirm. Nothing was changed.")
     sys.stderr.write(f"{escape(question)} [y/N] ")
     sys.stderr.flush()
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise CommandError("nothing was changed")
+        raise UnconfirmedError("nothing was changed")
 
 
-def bar(share: float) -> str:
-    """Format a share from 0 to 1 as a progress bar."""
-    return f"[{'#' * int(share * BAR_COLUMNS):-<{BAR_COLUMNS}}] {int(share * 100):3}%"
+class Report(Protocol):
+    """Reports what a command is doing, and optionally which share from 0 to 1 is done."""
+
+    def __call__(self, text: str, share: float | None = None) -> None: ...
 
 
 @contextlib.contextmanager
-def progress() -> Iterator[Callable[[str], None]]:
+def progress() -> Iterator[Report]:
     """Yield a function that reports progress.
 
     On a terminal, the function updates one line. Otherwise, it prints a new line occasionally.
@@ -143,26 +152,32 @@ def progress() -> Iterator[Callable[[str], None]]:
     clock = SystemClock()
     is_terminal = sys.stderr.isatty()
     began_ms = shown_ms = clock.monotonic_ms()
-    is_visible = False
+    line: ProgressLine | None = None
 
-    def report(text: str) -> None:
-        nonlocal shown_ms, is_visible
+    def report(text: str, share: float | None = None) -> None:
+        nonlocal shown_ms, line
         if not text:
-            if is_visible:
-                sys.stderr.write("\r\x1b[K")
-                sys.stderr.flush()
-            is_visible = False
+            if line is not None:
+                line.erase()
             return
         if clock.monotonic_ms() - shown_ms < (PROGRESS_MS if is_terminal else LOGGED_PROGRESS_MS):
             return
         shown_ms = clock.monotonic_ms()
-        is_visible = is_terminal
-        line = escape(f"[{(shown_ms - began_ms) // 1000} s] {text}")
-        columns = shutil.get_terminal_size().columns - 1
-        sys.stderr.write(f"\r{line[:columns]}\x1b[K" if is_terminal else f"{line}\n")
-        sys.stderr.flush()
+        percent = "" if share is None else f" {int(share * 100)}%"
+        text = escape(f"[{(shown_ms - began_ms) // 1000} s]{percent} {text}")
+        if is_terminal:
+            line = line or _open_progress_line()
+            line.show(text, share)
+        else:
+            note(text)
 
     try:
         yield report
     finally:
         report("")
+
+
+def _open_progress_line() -> ProgressLine:
+    from quorate_broker.cli.progress_line import ProgressLine
+
+    return ProgressLine()

@@ -2,8 +2,6 @@
 
 Writing can fail because `… | head` has closed the pipe, the disk is full, or the terminal supports
 only ASCII. These failures are not bugs, so they must not cause a traceback.
-
-`make generate` copies this file to the operator's package, like `shared`. Edit only the broker's.
 """
 
 from __future__ import annotations

@@ -87,7 +87,7 @@ def run_in_pod(context: str, namespace: str, pod: str, command: Sequence[str]) -
     raise typer.Exit(code)
 
 
-def sign_in(kubectl: Kubectl, namespace: str, pod: str, key_flag: str = "--key") -> list[str]:
+def sign_in(kubectl: Kubectl, namespace: str, pod: str) -> list[str]:
     """Returns the TLS arguments of the command, which use the admin certificate in the pod."""
     names = kubectl.find_tls(namespace, pod)
     if names is None:
@@ -96,7 +96,7 @@ def sign_in(kubectl: Kubectl, namespace: str, pod: str, key_flag: str = "--key")
         f"--admin=https://{names.pod_host(pod)}:{model.ADMIN_PORT}",
         f"--cacert={security.DIR}/clients-ca.crt",
         f"--cert={security.DIR}/admin.crt",
-        f"{key_flag}={security.DIR}/admin.key",
+        f"--cert-key={security.DIR}/admin.key",
     ]
 
 

@@ -33,7 +33,7 @@ def retired(
         return where, pod
 
     where, pod = call_leader(kubectl, name, find_member)
-    address = recover.sign_in(kubectl, where, pod, "--cert-key")
+    address = recover.sign_in(kubectl, where, pod)
     address = address or [f"--admin=localhost:{model.ADMIN_PORT}"]
     command = ["quorate", "retired", *(words or ["list"]), *address]
     recover.run_in_pod(context, where, pod, command)

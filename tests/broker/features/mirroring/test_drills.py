@@ -108,7 +108,7 @@ def test_a_forgotten_drill_is_reported_and_its_end_foresees_the_gap(pair):
 
 def test_the_end_of_a_drill_spares_a_topic_that_has_really_moved(pair):
     pair.run(EAST, "reverse west --topic u --yes")
-    pair.run(WEST, "promote east --topic u --yes --allow-writable-source")
+    pair.run(WEST, "promote east --topic u --yes --accept writable-source")
     pair.wait(pair.west.write("u", b"moved"))
     pair.run(WEST, DRILL)
     assert "topic u: nothing changes" in pair.run(WEST, FOLLOW)

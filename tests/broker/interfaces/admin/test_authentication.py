@@ -181,10 +181,10 @@ def test_a_certificate_is_enough_and_credentials_count_before_it(closed: Port) -
 @pytest.mark.parametrize(
     ("text", "answer"),
     [
-        (b"ann:secret\nbob:other\n", "deleted at"),
-        (b"\xef\xbb\xbf\r\nann:secret\r\n", "deleted at"),
-        ("ann:secret\n".encode("utf-16"), "deleted at"),
-        (b"# name:password\n ann: secret \n", "deleted at"),
+        (b"ann:secret\nbob:other\n", "No deleted topic"),
+        (b"\xef\xbb\xbf\r\nann:secret\r\n", "No deleted topic"),
+        ("ann:secret\n".encode("utf-16"), "No deleted topic"),
+        (b"# name:password\n ann: secret \n", "No deleted topic"),
         (b"ann:hunter2", "authentication failed"),
         (b"hunter2", "nothing was sent"),
         (b"hunter2", "line 1 is not name:password"),

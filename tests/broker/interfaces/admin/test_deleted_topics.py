@@ -12,7 +12,8 @@ import httpx
 import pytest
 
 from quorate_broker.__main__ import main
-from quorate_broker.cli import undelete
+from quorate_broker.cli import local_broker
+from quorate_broker.cli.connection import retrying
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import DeletedTopic
 from quorate_broker.core.metadata.records import STORAGE_CARE
@@ -85,35 +86,35 @@ class Broker:
         self.lost = 0
         """So many responses are, after the topic was restored."""
 
-    def request(self, _: object, method: str, path: str) -> Any:
+    def send(self, method: str, path: str, *_: object) -> tuple[int, bytes]:
         if method == "GET":
-            return self.found
+            return 200, json.dumps(self.found).encode()
         self.asked.append(path)
         if len(self.asked) <= self.lost:
-            raise admin_client.UnreachableError("the response was lost")
-        return {"name": "orders-restored", "id": path.split("/")[3]}
+            raise ConnectionError("the response was lost")
+        restored = {"name": "orders-restored", "id": path.split("/")[3], "differences": []}
+        return 200, json.dumps(restored).encode()
 
 
 @pytest.fixture
 def broker(monkeypatch: pytest.MonkeyPatch) -> Broker:
     made = Broker()
-    monkeypatch.setattr(admin_client, "request", made.request)
-    monkeypatch.setattr(undelete, "request", made.request)
+    monkeypatch.setattr(admin_client.AdminClient, "send", made.send)
     return made
 
 
 @pytest.mark.parametrize(
-    ("topic", "new_name", "asked"),
+    ("topic", "options", "asked"),
     [
-        ("orders", "", f"{PATH}/id-2/restore?"),
-        ("id-1", "june", f"{PATH}/id-1/restore?name=june"),
+        ("orders", [], f"{PATH}/id-2/restore?"),
+        ("id-1", ["--as=june"], f"{PATH}/id-1/restore?name=june"),
     ],
 )
 def test_the_command_restores_the_last_one_of_a_name_or_one_by_its_id(
-    broker: Broker, capsys: pytest.CaptureFixture[str], topic: str, new_name: str, asked: str
+    broker: Broker, capsys: pytest.CaptureFixture[str], topic: str, options: list[str], asked: str
 ) -> None:
     with pytest.raises(SystemExit) as ended:
-        main(["topics", "undelete", topic, f"--as={new_name}"])
+        main(["topics", "undelete", topic, *options])
     assert not ended.value.code
     assert broker.asked == [asked]
     assert capsys.readouterr().out == "topic orders is restored as orders-restored\n"
@@ -122,7 +123,7 @@ def test_the_command_restores_the_last_one_of_a_name_or_one_by_its_id(
 def test_the_command_repeats_what_names_the_id_when_the_response_is_lost(
     broker: Broker, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admin_client, "PAUSE_S", 0.0)
+    monkeypatch.setattr(retrying, "FIRST_PAUSE_S", 0.0)
     broker.lost = 2
     with pytest.raises(SystemExit) as ended:
         main(["topics", "undelete", "orders"])
@@ -134,14 +135,15 @@ def test_the_command_repeats_what_names_the_id_when_the_response_is_lost(
 def test_the_command_may_be_repeated_by_hand_with_the_id_that_it_prints(
     broker: Broker, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admin_client, "REPEAT_S", 0.0)
+    monkeypatch.setattr(local_broker, "TIMEOUT_S", 1)
     broker.found[-1]["id"] = str(ORDERS.id)
-    broker.lost = 1
+    broker.lost = 1000
     with pytest.raises(SystemExit) as ended:
         main(["topics", "undelete", "orders"])
     assert ended.value.code == 1
     *_, topic_id = capsys.readouterr().err.split()
     broker.found.clear()  # it lives again
+    broker.lost = 0
     with pytest.raises(SystemExit) as ended:
         main(["topics", "undelete", topic_id])
     assert not ended.value.code

@@ -8,16 +8,12 @@ import msgspec
 import pytest
 
 from quorate_broker.cli import parsing
-from quorate_broker.cli.commands import cluster as cluster_commands
-from quorate_broker.cli.connection.admin import NotFoundError
-from quorate_broker.cli.output import CommandError
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.next_steps import Finding, Remedy
 from quorate_broker.core.metadata.replicas.failure_points import FailurePoint
 from quorate_broker.features.balancing.rules.reports import BrokerReport
 from quorate_broker.features.dashboard.views import health
-from quorate_broker.interfaces.admin import shapes
 from quorate_broker.interfaces.admin.findings import failure_points, rules, steps
 from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.shared.config import Settings
@@ -118,24 +114,6 @@ def test_every_program_shows_the_same_findings_and_the_step_ends_them() -> None:
 def test_the_page_is_green_only_without_a_risk() -> None:
     notes = rules.diagnose(HEALTHY, Image(), Settings())
     assert [one["level"] for one in health.present(notes)] == ["good", "note", "note"]
-
-
-def test_the_command_still_checks_brokers_without_a_diagnosis(capsys) -> None:
-    overview = dataclasses.replace(HEALTHY, members=(member(1), member(2, alive=False)))
-
-    def call(method: str, path: str) -> object:
-        if path.endswith("findings"):
-            raise NotFoundError("not found")
-        return shapes.brokers(overview)
-
-    admin = types.SimpleNamespace(
-        health=lambda: shapes.health_overview(overview, [], []), call=call
-    )
-    with pytest.raises(CommandError, match="1 problem"):
-        cluster_commands.status(
-            types.SimpleNamespace(admin=admin), parsing.parse(["status", "--check"])[1]
-        )
-    assert "Broker 2 is down." in capsys.readouterr().out
 
 
 def test_space_that_the_file_system_withholds_does_not_count_as_used(monkeypatch) -> None:

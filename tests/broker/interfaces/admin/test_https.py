@@ -106,7 +106,7 @@ def test_the_recover_command_signs_in_by_a_certificate(
         https = make_https("Test", files, SystemClock())
         async with serve.serving(app, "127.0.0.1", 0, https) as opened:
             options = [f"--admin=https://localhost:{opened.port}", f"--cacert={trusted}"]
-            options += [f"--cert={user.certificate}", f"--key={user.key}"]
+            options += [f"--cert={user.certificate}", f"--cert-key={user.key}"]
             with pytest.raises(SystemExit) as ended:
                 await asyncio.to_thread(main, ["recover", "--json", *options])
             assert ended.value.code == 0

@@ -6,7 +6,8 @@ import dataclasses
 
 import pytest
 
-from quorate_broker.cli import recover
+from quorate_broker.cli.commands import recovery as recovery_command
+from quorate_broker.cli.commands import recovery_report
 from quorate_broker.core.metadata.membership.quorum_loss import (
     DiskState,
     Findings,
@@ -45,7 +46,9 @@ def test_ten_thousand_partitions_fit_a_screen_with_the_worst_topics_first() -> N
     ]
     many = [partition(f"t{i % 1000:03}", i // 1000, fates[i // 1000]) for i in range(9_999)]
     lines = list(
-        recover.summary(recovery.findings(findings(*many, partition("z", 0, Recoverability.LOST))))
+        recovery_report.summary(
+            recovery.findings(findings(*many, partition("z", 0, Recoverability.LOST)))
+        )
     )
     assert len(lines) <= 24
     assert max(map(len, lines)) <= 80
@@ -58,9 +61,9 @@ def test_ten_thousand_partitions_fit_a_screen_with_the_worst_topics_first() -> N
 
 def test_the_folder_retired_is_mentioned_only_if_it_has_files() -> None:
     found = findings(partition("t", 0, Recoverability.LOST))
-    assert "retired/" not in "".join(recover.summary(recovery.findings(found)))
+    assert "retired/" not in "".join(recovery_report.summary(recovery.findings(found)))
     found = dataclasses.replace(found, with_retired_files={1})
-    assert "in retired/ on broker 1" in "".join(recover.summary(recovery.findings(found)))
+    assert "in retired/ on broker 1" in "".join(recovery_report.summary(recovery.findings(found)))
 
 
 def test_every_partition_is_listed_with_its_offsets() -> None:
@@ -98,8 +101,8 @@ def test_the_command_waits_for_lost_tiered_partitions_without_begin_empty() -> N
     found = recovery.findings(
         findings(plain, dataclasses.replace(plain, topic="t", is_tiered=True))
     )
-    assert "1 of these are tiered" in "".join(recover.summary(found))
-    assert recover._lost_to_create(found, ()) == ["t/0"]
+    assert "1 of these are tiered" in "".join(recovery_report.summary(found))
+    assert recovery_command._lost_to_create(found, ()) == ["t/0"]
 
 
 def test_lost_brokers_are_given_by_id_and_a_refusal_is_returned() -> None:

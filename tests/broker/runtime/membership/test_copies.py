@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate_broker.cli import recover
+from quorate_broker.cli.commands import recovery_report
 from quorate_broker.core.log.datadir import MAX_START_IDS, DataDir
 from quorate_broker.interfaces.admin.brokers import recovery
 from quorate_broker.runtime.recovery import quorum_recovery
@@ -121,7 +121,7 @@ def test_the_only_replica_on_an_old_disk_waits_for_a_recovery_that_counts_the_lo
         assert [(one["kept_records"], one["lost_records"]) for one in found["partitions"]] == [
             (2, 3)
         ]
-        assert "Acknowledged records lost: 3 or more" in "".join(recover.summary(found))
+        assert "Acknowledged records lost: 3 or more" in "".join(recovery_report.summary(found))
         await site.recover()
         await write(site, b"f")
         assert site.values(1, b"k") == [b"a", b"b", b"f"]

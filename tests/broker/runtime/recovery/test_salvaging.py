@@ -4,7 +4,7 @@ import errno
 
 import pytest
 
-from quorate_broker.cli import recover
+from quorate_broker.cli.commands import recovery_report
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.wire import batch, transaction_marker
@@ -55,7 +55,9 @@ def test_an_only_replica_loses_only_the_records_of_its_damaged_segment(harm, mon
         report = await preview(site)
         (partition,) = report["partitions"]
         assert (partition["kept_records"], partition["lost_records"]) == (7, 1)
-        assert "Damaged offsets of t/0, which consumers will skip: 2-2" in recover.summary(report)
+        assert "Damaged offsets of t/0, which consumers will skip: 2-2" in recovery_report.summary(
+            report
+        )
         assert site.list_retired(1) == [], "a preview changes nothing"
         await expect_values(site, VALUES[:2] + VALUES[3:])
         kept = site.disks[1].list_paths("/data/retired")
@@ -160,7 +162,7 @@ def test_the_plan_names_the_keys_and_the_transactions_that_a_hole_may_change():
         replace_file(disk, path, name, content[:end] + opening + b"?" * 78 + commit)
         disk.shorten(f"{path}/checkpoint", 0)
         await site.start()
-        *_, keys, transactions = recover.summary(await preview(site))
+        *_, keys, transactions = recovery_report.summary(await preview(site))
         assert keys == "Deleted keys and older values may return in t/0"
         assert transactions.startswith("Transactions that may have lost their markers in t/0")
         await site.recover()

@@ -4,24 +4,17 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from quorate_broker.cli import output, shared
+from quorate_broker.cli import output
+from quorate_broker.cli.commands import diagnosis
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.cli.output import CommandError
 
 STATUS_PATH = "/v1/cluster/partition_balancer/status"
 
 
-def read_status(session: Session) -> Json | None:
-    """Return the balancer's status, or None if the broker's version has no balancer."""
-    found: Json = session.admin.call("GET", STATUS_PATH)
-    return found if "mode" in found else None
-
-
 def status(session: Session, chosen: Namespace) -> None:
-    found = read_status(session)
-    if found is None:
-        raise CommandError("the brokers' version has no balancer: upgrade the brokers")
-    lines = [line.text for line in shared.describe_balancer(found)]
+    found = session.admin.call("GET", STATUS_PATH)
+    lines = diagnosis.describe_balancer(found)
     brokers = [one | {"load": _rate(one["load"])} for one in found["brokers"]]
     output.show(chosen, found, [*lines, "", *output.table(brokers)])
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 from argparse import Namespace
+from urllib.parse import quote
 
-from quorate_broker.cli import output, shared
-from quorate_broker.cli.commands import balancer
-from quorate_broker.cli.connection.admin import NotFoundError
+from quorate_broker.cli import output
+from quorate_broker.cli.commands import balancer, diagnosis
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.shared.text import counted
@@ -46,53 +46,31 @@ def _diagnose(session: Session, health: Json) -> tuple[Json, list[str]]:
 
     Only `findings` fail `--check`, because scripts wait for it between restarts.
     """
-    try:
-        found = session.admin.call("GET", "/v1/cluster/findings")["findings"]
-    except NotFoundError:
-        found = _summarize_older(health, session.admin.call("GET", "/v1/brokers"))
+    found = session.admin.call("GET", "/v1/cluster/findings")["findings"]
     listed: Json = {"findings": [], "warnings": [], "notes": []}
     for finding in found:
         advice = " ".join(step["text"] for step in finding["steps"])
         listed[_LISTS.get(finding["severity"], "findings")].append(finding | {"advice": advice})
     points = health.get("single_points_of_failure")
-    balancing = balancer.read_status(session)
-    lines = [_headline(health, listed), *(one.text for one in shared.describe_diagnosis(found))]
+    balancing = session.admin.call("GET", balancer.STATUS_PATH)
+    lines = [_headline(health, listed), *diagnosis.describe_diagnosis(found)]
     if points == [] and health["is_healthy"]:
         lines.append("The cluster has no single point of failure.")
-    lines += _list_moves(balancing) if balancing else []
+    lines += _list_moves(balancing)
     return listed | {"single_points_of_failure": points, "balancer": balancing}, lines
-
-
-def _summarize_older(health: Json, brokers: list[Json]) -> list[Json]:
-    """Brokers of older versions make no diagnosis, so only their health is repeated."""
-    faults = {
-        "no_controller": health["controller_id"] < 0 and "There is no cluster leader.",
-        "broker_down": " ".join(f"Broker {one} is down." for one in health["nodes_down"]),
-        "leaderless": health["leaderless_count"] and "Some partitions have no leader.",
-        "under_replicated": health["under_replicated_count"] and "Replicas are out of sync.",
-        "disk_full": health["high_disk_usage_nodes"] and "A disk is full or almost full.",
-        "tiered_storage": health.get("tiered_storage_errors") and "Tiered storage fails.",
-        "maintenance": "maintenance" in map(_state, brokers) and "A broker is in maintenance mode.",
-    }
-    steps = [{"action": "read_log", "text": "Read the brokers' logs."}]
-    return [
-        {"kind": kind, "severity": "problem", "message": message, "steps": steps}
-        for kind, message in faults.items()
-        if message
-    ]
 
 
 def _list_moves(balancing: Json) -> list[str]:
     moves = [one for one in balancing["moves"] if one["state"] in ("advised", "running")]
-    lines = shared.describe_balancer(balancing | {"moves": moves[:NAMED_MOVES], "problems": ()})
+    lines = diagnosis.describe_balancer(balancing | {"moves": moves[:NAMED_MOVES], "problems": ()})
     more = ["  `quorate balancer` lists more moves."] if len(moves) > NAMED_MOVES else []
-    return [line.text for line in lines] + more if moves else []
+    return [*lines, *more] if moves else []
 
 
 def explain_group(session: Session, chosen: Namespace) -> None:
     """Print the brokers' diagnosis of a group."""
-    found = session.admin.call("GET", shared.group_path(chosen.group))
-    output.show(chosen, found, [line.text for line in shared.explain_group(found)])
+    found = session.admin.call("GET", f"/v1/groups/{quote(chosen.group, safe='')}")
+    output.show(chosen, found, diagnosis.explain_group(found))
 
 
 def _observe(session: Session) -> tuple[Json, list[Json]]:

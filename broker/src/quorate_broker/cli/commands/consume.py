@@ -100,7 +100,7 @@ def _print_all(kafka: Kafka, chosen: Namespace, consumer: Consumer, printer: Rec
                 read += len(records)
                 if is_finite_search:
                     found = counted(printer.printed, "record")
-                    report(f"{output.bar(consumer.share_read)} Found {found} in {read:,}")
+                    report(f"Found {found} in {read:,}", consumer.share_read)
                 elif sys.stdout.seekable() and not is_terminal:  # redirected to a file
                     report(f"Read {counted(read, 'record')}")
     except KeyboardInterrupt:

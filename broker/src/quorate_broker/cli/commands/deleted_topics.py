@@ -1,29 +1,75 @@
-"""`quorate topics deleted` and `topics undelete`, which share their code with `quorate-broker`."""
+"""`quorate topics deleted` and `quorate topics undelete`, which use the Admin API.
+
+The request that restores a topic names it by id, so that it can be repeated if the response is
+lost.
+"""
 
 from __future__ import annotations
 
-import functools
+import uuid
 from argparse import Namespace
+from collections.abc import Sequence
+from urllib.parse import urlencode
 
-from quorate_broker.cli import output, shared, undelete
+from quorate_broker.cli import output
+from quorate_broker.cli.connection.retrying import GaveUpError
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.output import CommandError
-from quorate_broker.interfaces.web.admin_client import RefusedError
+from quorate_broker.cli.output import CommandError, Json
+
+PATH = "/v1/deleted_topics"
+_COLUMNS = ("deleted_at", "kept_until", "id", "name")
 
 
 def list_all(session: Session, chosen: Namespace) -> None:
-    found = session.admin.call("GET", shared.DELETED_TOPICS_PATH)
-    output.show(chosen, found, undelete.table(found))
+    deleted = session.admin.call("GET", PATH)
+    rows = [{column: topic[column] for column in _COLUMNS} for topic in deleted]
+    output.show(chosen, deleted, output.table(rows, "No deleted topic can be restored."))
 
 
 def restore(session: Session, chosen: Namespace) -> None:
-    found = session.admin.call("GET", shared.DELETED_TOPICS_PATH)
-    post = functools.partial(session.admin.call, "GET" if chosen.dry_run else "POST")
-    try:
-        restored, text = undelete.restore("quorate", post, found, chosen.topic, chosen.new_name)
-    except RefusedError as error:
-        raise CommandError(str(error)) from None
+    deleted = session.admin.call("GET", PATH)
+    topic_id = _find_id(deleted, chosen.topic)
+    query = urlencode({"name": chosen.new_name} if chosen.new_name else {})
+    path = f"{PATH}/{topic_id}/restore?{query}"
     if chosen.dry_run:
+        restored = session.admin.call("GET", path)
         text = f"Plan: the topic is restored as {restored['name']}"
+    else:
+        restored = _post(session, path, topic_id)
+        old_name = next((one["name"] for one in deleted if one["id"] == topic_id), restored["name"])
+        renamed = "" if restored["name"] == old_name else f" as {restored['name']}"
+        text = f"topic {old_name} is restored{renamed}"
     output.show(chosen, restored, [text])
-    output.note(*shared.describe_differences(restored))
+    output.note(*map(_describe_difference, restored["differences"]))
+
+
+def _find_id(deleted: Sequence[Json], topic: str) -> str:
+    """Return the id of the most recently deleted topic with this name or id.
+
+    An id is accepted even if it is not listed, because an earlier attempt may already have restored
+    that topic.
+    """
+    ids: list[str] = [one["id"] for one in deleted if topic in (one["name"], one["id"])]
+    try:
+        return ids[-1] if ids else str(uuid.UUID(topic))
+    except ValueError:
+        raise CommandError(
+            f"there is no deleted topic {topic!r} whose files are still kept; "
+            "`quorate topics deleted` lists those that can be restored"
+        ) from None
+
+
+def _post(session: Session, path: str, topic_id: str) -> Json:
+    try:
+        restored: Json = session.admin.call("POST", path)
+    except GaveUpError as error:
+        error.add_note(
+            f"The topic may have been restored. To be sure, run quorate topics undelete {topic_id}"
+        )
+        raise
+    return restored
+
+
+def _describe_difference(difference: Json) -> str:
+    names = f": {', '.join(difference['names'])}" if difference["names"] else ""
+    return f"Note ({difference['state']}): {difference['message']}{names}"

@@ -7,19 +7,14 @@ from urllib.parse import urlencode
 
 from quorate_broker.cli import output
 from quorate_broker.cli.commands import users
-from quorate_broker.cli.connection.admin import NotFoundError
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.cli.output import Json
 
-_TOO_OLD = "the broker is too old for this command: upgrade it, or use `quorate acls explain`"
 _SOURCES = {"provider": "from the identity provider", "stored": "stored in the cluster"}
 
 
 def show_own(session: Session, chosen: Namespace) -> None:
-    try:
-        found = session.admin.identity()
-    except NotFoundError:
-        raise CommandError(_TOO_OLD) from None
+    found = session.admin.identity()
     first = f"The Admin API knows you as {found['principal']}, from {found['host']}."
     output.show(chosen, found, [first, *_describe(found)])
 
@@ -28,10 +23,7 @@ def describe(session: Session, chosen: Namespace) -> None:
     principal = users.read_principal(chosen.name)
     claimed = users.read_groups(chosen.member_of)
     asked = {"principal": principal, "host": chosen.host or "", "member_of": claimed}
-    try:
-        found = session.admin.call("GET", f"/v1/security/rights?{urlencode(asked, doseq=True)}")
-    except NotFoundError:
-        raise CommandError(_TOO_OLD) from None
+    found = session.admin.call("GET", f"/v1/security/rights?{urlencode(asked, doseq=True)}")
     kind, _, name = principal.partition(":")
     known = users.fetch_all(session)
     if kind == "Group":

@@ -12,7 +12,7 @@ import time
 from argparse import Namespace
 from collections.abc import Sequence
 
-from quorate_broker.cli import output, shared
+from quorate_broker.cli import output
 from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka
 from quorate_broker.cli.connection.session import Session
@@ -49,20 +49,7 @@ def list_all(session: Session, chosen: Namespace) -> None:
         if chosen.internal or not topic.is_internal
         if fnmatch.fnmatchcase(topic.name or "", chosen.pattern or "*")
     ]
-    rows = [
-        {
-            "name": topic.name,
-            **shared.summarize_topic(
-                [
-                    shared.Replicas(
-                        partition.leader_id, len(partition.replica_nodes), len(partition.isr_nodes)
-                    )
-                    for partition in topic.partitions
-                ]
-            ),
-        }
-        for topic in topics
-    ]
+    rows = [_summarize(topic) for topic in topics]
     sized = list(zip(rows, _read_sizes(session.kafka, topics), strict=True))
     shown = [row | {"size": None if size is None else output.size(size)} for row, size in sized]
     empty = "No topics found. Create one with `quorate topics create NAME`."
@@ -70,6 +57,17 @@ def list_all(session: Session, chosen: Namespace) -> None:
         empty = f"No topic matches {chosen.pattern!r}. In a pattern, * stands for any text."
     result = [row | {"size_bytes": size} for row, size in sized]
     output.show(chosen, result, output.table(shown, empty))
+
+
+def _summarize(topic: MetadataResponseTopic) -> Json:
+    partitions = topic.partitions
+    return {
+        "name": topic.name,
+        "partitions": len(partitions),
+        "replicas": max((len(one.replica_nodes) for one in partitions), default=0),
+        "leaderless": sum(one.leader_id < 0 for one in partitions),
+        "under_replicated": sum(len(one.isr_nodes) < len(one.replica_nodes) for one in partitions),
+    }
 
 
 def _read_sizes(kafka: Kafka, topics: Sequence[MetadataResponseTopic]) -> list[int | None]:

@@ -25,7 +25,7 @@ class OtherClusterError(CommandError):
 
 
 class NotFoundError(CommandError):
-    """The broker responded with 404, as an older version does to a newer route."""
+    """The broker responded with 404 Not Found."""
 
 
 def http_client(target: Target, address: Address) -> AdminClient:

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
 from quorate_broker.cli import output
-from quorate_broker.cli.connection.retrying import TemporaryError, gave_up, retry
+from quorate_broker.cli.connection.retrying import GaveUpError, TemporaryError, retry
 from quorate_broker.cli.connection.target import Address, Target
 from quorate_broker.cli.output import CommandError
 from quorate_broker.core.security.sasl import AuthenticationFailed, CheckPassword, CheckToken
@@ -143,7 +143,7 @@ class Kafka:
             try:
                 return self._run(what, operation)
             except TemporaryError as error:
-                raise gave_up(str(error), self.timeout_s) from None
+                raise GaveUpError(str(error), self.timeout_s) from None
             finally:
                 self.gateway.on_retry = lambda _: None
 

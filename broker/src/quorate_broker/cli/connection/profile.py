@@ -14,7 +14,7 @@ from typing import NamedTuple
 from quorate_broker.cli.output import CommandError, Json
 
 MAX_FILE_BYTES = 1024 * 1024
-_FILES = ("cacert", "cert", "cert_key", "password_file", "token_file")
+_FILES = ("cacert", "cert", "cert_key", "password_file", "credentials", "token_file")
 _REQUIRES = {
     **dict.fromkeys(("namespace", "context", "listener", "broker_user"), "cluster"),
     **dict.fromkeys(("password_file", "mechanism"), "user"),
@@ -24,6 +24,7 @@ _EXCLUDES = {
     "cluster": ("brokers", "admin"),
     "broker_user": ("user", "cert", "token_file"),
     "user": ("token_file",),
+    "credentials": ("user", "broker_user", "token_file"),
 }
 
 
@@ -46,6 +47,7 @@ class Profile(NamedTuple):
     password_file: str = ""
     mechanism: str = ""
     token_file: str = ""
+    credentials: str = ""
 
     @property
     def uses_tls(self) -> bool:

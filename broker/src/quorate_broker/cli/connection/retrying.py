@@ -18,15 +18,19 @@ class TemporaryError(output.CommandError):
     """The same request may succeed later."""
 
 
-def gave_up(reason: str, timeout_s: float) -> output.CommandError:
-    return output.CommandError(
-        f"gave up after {timeout_s} s: {reason}; "
-        "check the cluster with `quorate status`, or raise --timeout"
-    )
+class GaveUpError(output.CommandError):
+    """A request has failed until the timeout. A broker may have carried it out all the same."""
+
+    def __init__(self, reason: str, timeout_s: float) -> None:
+        super().__init__(
+            f"gave up after {timeout_s} s: {reason}; "
+            "check the cluster with `quorate status`, or raise --timeout"
+        )
+        self.reason = reason
 
 
 def retry(attempt: Callable[[], T], timeout_s: float) -> T:
-    """Call `attempt` until it raises no TemporaryError. Raises CommandError after the timeout."""
+    """Call `attempt` until it raises no TemporaryError. Raises GaveUpError after the timeout."""
     clock = SystemClock()
     pause_s = FIRST_PAUSE_S
     end_ms = clock.monotonic_ms() + timeout_s * 1000
@@ -36,7 +40,7 @@ def retry(attempt: Callable[[], T], timeout_s: float) -> T:
                 return attempt()
             except TemporaryError as error:
                 if clock.monotonic_ms() >= end_ms:
-                    raise gave_up(str(error), timeout_s) from None
+                    raise GaveUpError(str(error), timeout_s) from None
                 report(f"Retrying: {error}")
             time.sleep(pause_s)
             pause_s = min(2 * pause_s, LONGEST_PAUSE_S)

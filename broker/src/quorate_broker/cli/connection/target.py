@@ -5,6 +5,7 @@ from __future__ import annotations
 import getpass
 import json
 import os
+import pathlib
 import ssl
 import sys
 from collections.abc import Callable
@@ -96,6 +97,8 @@ def load_tls(profile: Profile) -> ssl.SSLContext:
 
 
 def read_login(profile: Profile, may_prompt: bool) -> Login:
+    if profile.credentials:
+        return _read_credentials(profile.credentials)
     if not profile.user:
         return Login(token_file=profile.token_file)
     password = os.environ.get("QUORATECLI_PASSWORD", "")
@@ -108,6 +111,17 @@ def read_login(profile: Profile, may_prompt: bool) -> Login:
             f"user {profile.user!r} needs a password: use --password-file or QUORATECLI_PASSWORD"
         )
     return Login(profile.user, password, profile.mechanism)
+
+
+def _read_credentials(path: str) -> Login:
+    """Read the first user of a file with lines of the form `name:password`."""
+    from quorate_broker.shared.config.loading import users_file
+
+    try:
+        entry = users_file.read_first(pathlib.Path(path))
+    except (OSError, ValueError) as error:
+        raise CommandError(f"nothing was sent, because {path} cannot be used: {error}") from None
+    return Login(entry.name, entry.password)
 
 
 def prompt(question: str) -> str:

@@ -1,7 +1,6 @@
 """The options of each command of `quorate-broker`. Read next: `quorate_broker.__main__`."""
 
 import os
-from argparse import ArgumentTypeError
 from pathlib import Path
 from typing import Any
 
@@ -17,13 +16,6 @@ CONTAINER_DEFAULTS = (
 )
 
 
-def _node_ids(text: str) -> tuple[int, ...]:
-    numbers = text.split(",")
-    if not all(number.isdecimal() and 1 <= int(number) <= MAX_NODES for number in numbers):
-        raise ArgumentTypeError(f"{text} is not a list of broker ids, such as 2,3")
-    return tuple(map(int, numbers))
-
-
 def _restore_setting(url: str) -> str:
     return f"restore.store.url={url if '://' in url else os.path.abspath(url)}"
 
@@ -35,21 +27,6 @@ def _list(flags: str, metavar: str, about: str, **more: Any) -> Option:
 def _port(flag: str, api: str, port: int, default: object = "") -> Option:
     about = f"{api} port of node 1; each further node uses the next port"
     return Option(flag, "PORT", f"{about} (default: {default or port}).", type=int, default=port)
-
-
-def _admin(which: str) -> tuple[Option, ...]:
-    where = f"Admin API of {which}, with https:// if it uses TLS (default: 127.0.0.1:9644)."
-    authorities = "CA certificates to verify the Admin API (default: the system's)."
-    certificate = "Client certificate of a user with permission to alter the cluster."
-    key = "Private key for --cert, as PEM (default: the --cert file)."
-    password = "File with the name:password of a user, as an alternative to --cert."
-    return (
-        Option("--admin", "HOST:PORT", where, default="127.0.0.1:9644"),
-        Option("--cacert", "FILE", f"{authorities} The file must be PEM.", default=""),
-        Option("--cert", "FILE", f"{certificate} The file must be PEM.", default=""),
-        Option("--cert-key --key", "FILE", key, dest="key", default=""),
-        Option("--credentials", "FILE", password, default=""),
-    )
 
 
 _JSON = Option("--json", "", "Print the result as JSON.")
@@ -158,40 +135,6 @@ OPTIONS = {
         _JSON,
         Option("--batches", "", "List every batch of every segment."),
         Option("--quick", "", "Skip the segments: show only the identity, votes and checkpoints."),
-    ),
-    "recover": (
-        *_admin("a surviving broker"),
-        Option(
-            "--lost",
-            "IDS",
-            "Ids of brokers whose disks are permanently lost, such as 2,3.",
-            type=_node_ids,
-            default=(),
-        ),
-        _list(
-            "--begin-empty",
-            "NAME",
-            "Let a partition that has lost all replicas start empty: TOPIC, TOPIC/PARTITION or "
-            "'*'; may be repeated.",
-        ),
-        Option(
-            "--wait",
-            "SECONDS",
-            "Seconds to wait for brokers that do not respond, for example while starting "
-            "(default: 60).",
-            type=values.number(0, 3600),
-            default=60,
-        ),
-        Option("--yes", "", "Do not ask for confirmation."),
-        Option("--json", "", "Print every partition as JSON, and change nothing."),
-    ),
-    "topics": (),
-    "topics deleted": (*_admin("any broker"), _JSON),
-    "topics undelete": (
-        Option("topic", "NAME", "Name of the deleted topic, or its id."),
-        Option("--as", "NEW", "Restore the topic under this name.", dest="new_name", default=""),
-        *_admin("any broker"),
-        _JSON,
     ),
     "completion": (
         Option("shell", "SHELL", "Name of the shell.", choices=("bash", "zsh", "tcsh")),

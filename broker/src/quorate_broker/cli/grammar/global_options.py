@@ -40,6 +40,7 @@ GLOBAL = (
         "FILE",
         "File with the password (default: $QUORATECLI_PASSWORD, or a prompt).",
     ),
+    Option("--credentials", "FILE", "Authenticate with the first name:password in this file."),
     Option(
         "--mechanism",
         "NAME",

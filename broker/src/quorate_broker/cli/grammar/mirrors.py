@@ -130,7 +130,6 @@ COMMANDS = {
             "missing-records", "writable-source", "left-out-topics", "stale-copy", "missing-schemas"
         ),
         _FORCE,
-        Option("--allow-writable-source", "", "The same as --accept writable-source."),
         Option("--drill", "", "Rehearse a failover, which the source ignores."),
         Option("--keep-drill", "", "In a failover, keep all that a running drill has done."),
         NO_WAIT,

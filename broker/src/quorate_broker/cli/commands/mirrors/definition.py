@@ -34,7 +34,7 @@ def given_fields(chosen: Namespace) -> Json:
 
 
 def _describe_source(chosen: Namespace, mirror: Json | None = None) -> Json:
-    """Older brokers refuse the fields that they do not know, even if those are null."""
+    """Return the fields of the source that have a value."""
     fields = msgspec.to_builtins(source.describe(chosen, mirror))
     return {name: value for name, value in fields.items() if value is not None}
 

@@ -11,7 +11,6 @@ import msgspec
 
 from quorate_broker.cli import output
 from quorate_broker.cli.commands.mirrors import status
-from quorate_broker.cli.connection.admin import NotFoundError
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.features.mirroring.rules.shapes import (
@@ -26,7 +25,7 @@ from quorate_broker.shared.text import counted
 
 RETRY_S = 0.5
 """Each plan reads both clusters, so it is repeated less often than a status."""
-_OPTIONS = ("force", "allow_writable_source", "written_back", "accept", "drill", "keep_drill")
+_OPTIONS = ("force", "written_back", "accept", "drill", "keep_drill")
 
 
 class Request:
@@ -42,23 +41,19 @@ class Request:
         given["exclude_topics"] = status.topic_patterns(getattr(chosen, "exclude_topic", ()))
         self._body = {name: value for name, value in given.items() if value}
 
-    def make_plan(self) -> None:
-        """Ask until the plan has no obstacle that ends by itself. Older brokers make no plan."""
+    def make_plan(self) -> Plan:
+        """Ask until the plan has no obstacle that ends by itself."""
         clock = SystemClock()
         chosen = self.chosen
         end_ms = clock.monotonic_ms() + (0 if chosen.dry_run else chosen.timeout * 1000)
         with output.progress() as report:
             while True:
-                try:
-                    found = self._post("plan", {**self._body, "verb": self.verb})
-                except NotFoundError:
-                    status.fetch(self.session, chosen.name)
-                    return
+                found = self._post("plan", {**self._body, "verb": self.verb})
                 self.plan = msgspec.convert(found, Plan)
                 blocking = [one for one in self.plan.findings if one.is_blocking]
                 is_temporary = bool(blocking) and all(one.is_temporary for one in blocking)
                 if not is_temporary or clock.monotonic_ms() >= end_ms:
-                    return
+                    return self.plan
                 report(f"Waiting, because {blocking[0].describe()}")
                 time.sleep(RETRY_S)
 
@@ -73,8 +68,7 @@ class Request:
 
     def select(self, mirror: Json) -> list[Json]:
         """Return the status of the request's topics."""
-        if self.plan is None:
-            return status.select(mirror, self.chosen.topic)
+        assert self.plan is not None, "only a request with a plan has a list of topics"
         names = {one.name for one in self.plan.topics}
         return [one for one in mirror["topics"] if one["name"] in names]
 
@@ -92,13 +86,7 @@ def agree(
     Raises CommandError if the plan is impossible, or if the user declines.
     """
     chosen = request.chosen
-    request.make_plan()
-    if (plan := request.plan) is None:
-        is_new = chosen.accept or chosen.exclude_topic or getattr(chosen, "drill", False)
-        if is_new or chosen.dry_run or request.verb == "follow":
-            raise CommandError("this command needs a plan, which older brokers lack: upgrade them")
-        output.confirm(chosen, question.format("the topics"))
-        return True
+    plan = request.make_plan()
     if plan.is_possible and plan.topics:
         plan = msgspec.structs.replace(plan, findings=(*plan.findings, *find_more()))
     if chosen.dry_run:
