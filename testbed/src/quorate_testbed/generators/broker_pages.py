@@ -8,7 +8,6 @@ import quorate_broker
 from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.settings import features
 from quorate_broker.core.wire.apis import APIS
-from quorate_broker.interfaces.kafka import dispatch
 from quorate_broker.shared.config import document
 from quorate_broker.shared.config import settings as settings_registry
 from quorate_broker.shared.config.compatibility import accepted
@@ -279,8 +278,6 @@ def apis() -> str:
 def _api(key: int) -> tuple[str, ...]:
     api = APIS[key]
     remark = kafka_apis.REMARKS.get(key, "")
-    if level := dispatch.ROUTES[api.key].needs.level:
-        remark = remark or f"Requires [feature level](feature-levels.md) {level}."
     versions = _versions(api.first_read, api.max_version)
     return str(int(key)), kafka_apis.KAFKA_4_4[key].name, versions, remark
 
