@@ -131,7 +131,14 @@ class Broker:
         self.timeline = replicas.timeline
         self.disk_space = disk_space = replicas.disk_space
         controller = Controller(
-            metadata, dynamic_config, clock, source, self._metadata_changed, self._takes_topics
+            metadata,
+            dynamic_config,
+            clock,
+            source,
+            peers=peers,
+            calls=resources.calls,
+            applied=self._metadata_changed,
+            takes_topics=self._takes_topics,
         )
         self.flanking_nodes = FlankingNodes(controller, peers, clock, self._flanking_changed)
         self.parts = parts = BrokerComponents(

@@ -36,7 +36,7 @@ from quorate_broker.runtime.membership import (
     proxy_addresses,
     reassignment_progress,
 )
-from quorate_broker.runtime.metadata import controller, metadata_propagation, metadata_quorum
+from quorate_broker.runtime.metadata import metadata_quorum
 from quorate_broker.runtime.recovery import borrowing, quorum_recovery, survivors
 from quorate_broker.runtime.replicas import forwarded_appends, leadership_transfer, replica_removal
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
@@ -78,9 +78,7 @@ def _for_client(handler: Handler) -> Handler:
     """Refuses a request that another broker makes for a client, while this broker is fenced."""
 
     def serve(call: Call) -> Answer:
-        if reason := call.broker.parts.controller.refusal:
-            message = f"the leader serves no clients, because {reason}"
-            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, message)
+        call.broker.parts.controller.refuse_if_fenced()
         return handler(call)
 
     return serve
@@ -118,10 +116,6 @@ HANDLERS: dict[str, Handler] = {
     shared_requests.METHOD: lambda call: call.broker.context.transactions.serve_shared(call.body),
     forwarded_appends.METHOD: _for_client(
         lambda call: forwarded_appends.serve(call.broker.context, call.body, call.bulk)
-    ),
-    controller.METHOD: _with_parts(lambda parts, body: parts.controller.serve(body, parts.peers)),
-    metadata_propagation.METHOD: _with_parts(
-        lambda parts, body: parts.controller.serve_reach(body)
     ),
     **dict.fromkeys(
         flanking_nodes.METHODS,

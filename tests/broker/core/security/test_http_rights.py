@@ -31,6 +31,7 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.cases.rights import ALICE, NAME, allow, authorizer, deny
 from quorate_testkit.broker.fakes.admin_view import FakeView
 from quorate_testkit.broker.fakes.stub_node import StubNode
+from quorate_testkit.broker.harnesses.in_process_cluster import cluster_with_topic
 
 Op = Operation
 TOPIC, CLUSTER = ResourceType.TOPIC, ResourceType.CLUSTER
@@ -216,10 +217,13 @@ OWN_NAME = {
 """Brokers ask these in their own name. What a client wants is authorized where it is connected."""
 
 
-def test_every_method_between_brokers_has_its_row() -> None:
+@pytest.mark.virtual_time
+async def test_every_method_between_brokers_has_its_row() -> None:
     for_clients = {forwarded_appends.METHOD, "dashboard", "kafka-request", "proxy-consumer"}
     of_features = {method for one in Features(None, 0) for method in one.requests()}
-    assert OWN_NAME | for_clients == set(peer_requests.HANDLERS) | of_features
+    async with cluster_with_topic(1) as cluster:
+        served = {method.name for method in cluster.nodes[1].parts.calls.methods}
+    assert OWN_NAME | for_clients == served | set(peer_requests.HANDLERS) | of_features
 
 
 def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
@@ -230,7 +234,9 @@ def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
         topic_id = str(node.image.topics[NAME].id)
         sender = forwarded_appends.Sender("User", "alice", ALICE.host)
         asked = forwarded_appends.Produce(topic_id, 0, 1000, sender)
-        parts = types.SimpleNamespace(controller=types.SimpleNamespace(refusal=""))
+        parts = types.SimpleNamespace(
+            controller=types.SimpleNamespace(refuse_if_fenced=lambda: None)
+        )
         broker = types.SimpleNamespace(context=node, parts=parts)
         serving = peer_requests.PeerRequests(lambda: broker, (), None)
         records = memoryview(batch.build([batch.Record(None, b"x")], timestamp_ms=1))

@@ -15,6 +15,7 @@ from quorate_broker.core.metadata.membership.genesis import Genesis
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.state_machine import ClusterStateMachine, Defaults
 from quorate_broker.core.raft.messages import Heartbeat, Peer
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
 from quorate_broker.runtime.metadata import controller as controllers
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
@@ -31,6 +32,8 @@ VOTERS = (Member(1, "a"), Member(2, "b"), Member(3, "c"))
 class FarLeader:
     """Broker 2 leads; it executes every command, and the first `lost` responses are lost."""
 
+    me = ME
+
     def __init__(self, lost: int) -> None:
         source = random.Random(2)
         self.me = Peer(1, "a")
@@ -45,7 +48,9 @@ class FarLeader:
             self.machine.replay(HEADER, record, 0)
         return cast(commands.Reply, outcome.replies[0][1])
 
-    async def request(self, node_id: int, method: str, body: bytes, timeout_ms: int) -> bytes:
+    async def request(
+        self, node_id: int, method: str, body: bytes, bulk: object, timeout_ms: int
+    ) -> bytes:
         assert node_id == OTHER.node_id
         reply = self.do(msgspec.msgpack.decode(body, type=commands.AnyCommand))
         if self._lost:
@@ -70,14 +75,16 @@ def asked(command: commands.AnyCommand, far: FarLeader, topic: Topic | None = No
             config.DynamicConfig(settings()),
             ClusterClock(harness.clock),
             random.Random(1),
-            lambda: None,
+            peers=cast(Peers, far),
+            calls=Calls(cast(Peers, far)),
+            applied=lambda: None,
         )
         if topic is not None:
             controller.image.topics[topic.name] = topic
         partition.receive(OTHER, Heartbeat(1, -1))
         await harness.flush()
         assert controller.leader_id == OTHER.node_id != ME.node_id
-        return await controller.command(command, cast(Peers, far))
+        return await controller.command(command)
 
     return asyncio.run(main())
 
@@ -123,9 +130,7 @@ def test_the_formation_waits_for_a_leader_without_a_time_limit(
     """A broker that starts alone, and was killed before its first checkpoint, waits."""
     tries: list[commands.AnyCommand] = []
 
-    async def refused_twice(
-        self: Controller, command: commands.AnyCommand, peers: Peers
-    ) -> commands.Reply:
+    async def refused_twice(self: Controller, command: commands.AnyCommand) -> commands.Reply:
         tries.append(command)
         if len(tries) < 3:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "no leader")
@@ -142,9 +147,11 @@ def test_the_formation_waits_for_a_leader_without_a_time_limit(
             config.DynamicConfig(settings()),
             ClusterClock(harness.clock),
             source,
-            lambda: None,
+            peers=cast(Peers, None),
+            calls=Calls(cast(Peers, None)),
+            applied=lambda: None,
         )
-        await controller.form(Genesis("c1", VOTERS), cast(Peers, None))
+        await controller.form(Genesis("c1", VOTERS))
 
     asyncio.run(main())
     assert tries == [commands.FormCluster("c1", VOTERS)] * 3

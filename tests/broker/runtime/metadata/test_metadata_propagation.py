@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from quorate_broker.core.metadata import commands
-from quorate_broker.node import peer_requests
 from quorate_broker.runtime.metadata import metadata_propagation
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.loop_network import End
@@ -78,16 +77,3 @@ async def test_a_broker_that_is_cut_off_does_not_delay_the_reply():
         leader, _, away = find_roles(cluster)
         cluster.network.cut(leader, away)
         assert await measure_change(cluster, leader, CREATE) < 0.05
-
-
-def test_brokers_of_a_version_without_the_method_do_not_fail_the_change(monkeypatch):
-    async def test(cluster):
-        assert await measure_change(cluster, 1, CREATE) < 0.05
-
-    monkeypatch.delitem(peer_requests.HANDLERS, metadata_propagation.METHOD)
-
-    async def main() -> None:
-        async with cluster_with_topic(3) as cluster:
-            await test(cluster)
-
-    virtual_time.run(main())

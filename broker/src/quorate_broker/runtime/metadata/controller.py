@@ -18,7 +18,7 @@ import logging
 import random
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any, TypeVar, cast
+from typing import TypeVar, cast
 
 import msgspec
 
@@ -33,7 +33,8 @@ from quorate_broker.core.metadata.topics import schema_rules
 from quorate_broker.core.metadata.topics.topics import always_up
 from quorate_broker.core.partition.hosted import Follower, Host, replay_all
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
 from quorate_broker.runtime.metadata import metadata_propagation
 from quorate_broker.runtime.metadata.metadata_snapshots import MetadataSnapshots
 from quorate_broker.shared import config, waiting
@@ -43,8 +44,8 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.metadata.controller")
 
-METHOD = "controller"
 TIMEOUT_MS = 10_000
+RUN_COMMAND = Method[commands.AnyCommand, commands.Reply]("controller", TIMEOUT_MS)
 RETRY_S = 0.05
 FORMATION_RETRY_S = 0.5
 NOT_STORED = "most brokers have not stored the change, which may still take effect"
@@ -55,12 +56,6 @@ RETRIED = (
 )
 
 R = TypeVar("R")
-
-
-@functools.cache
-def _make_decoder(union: Any) -> msgspec.msgpack.Decoder[Any]:
-    """A decoder takes milliseconds to build, and a single broker needs none."""
-    return msgspec.msgpack.Decoder(union)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +83,9 @@ class Controller:
         dynamic_config: config.DynamicConfig,
         clock: ClusterClock,
         source: random.Random,
+        *,
+        peers: Peers,
+        calls: Calls,
         applied: Callable[[], None],
         takes_topics: Callable[[int], bool] = always_up,
     ) -> None:
@@ -107,6 +105,8 @@ class Controller:
         """Notified of applied records and new leaders. The broker's tick adds the rest of
         `caught_up` and `refusal`."""
         self._dynamic_config = dynamic_config
+        self._peers = peers
+        self._calls = calls
         self._applied = applied
         self._clock = clock
         self._random = source
@@ -126,6 +126,8 @@ class Controller:
         )
         every_bytes = dynamic_config.current.metadata_log_max_record_bytes_between_snapshots
         self._snapshots = MetadataSnapshots(partition, self.image.encode_in_steps, every_bytes)
+        calls.handle(RUN_COMMAND, self._decide)
+        calls.handle(metadata_propagation.AWAIT_METADATA, self.reach)
 
     def configure(self, settings: config.Settings) -> None:
         """Apply new topic defaults, if this broker is the cluster leader."""
@@ -158,9 +160,11 @@ class Controller:
         timeout_s = metadata_propagation.TIMEOUT_MS / 1000
         await self.changes.until(lambda: self.applied_offset >= offset, timeout_s)
 
-    async def serve_reach(self, body: bytes) -> bytes:
-        await self.reach(msgspec.msgpack.decode(body, type=int))
-        return b""
+    def refuse_if_fenced(self) -> None:
+        """Raise KafkaError for a request that another broker makes for a client; see `fence`."""
+        if self.refusal:
+            message = f"the leader serves no clients, because {self.refusal}"
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, message)
 
     @property
     def next_offset(self) -> int:
@@ -241,14 +245,14 @@ class Controller:
         committed = [start for _, start in ranges if start <= commit_index]
         return max(0, len(committed) - 1)
 
-    async def command(self, command: commands.Command[R], peers: Peers) -> R:
+    async def command(self, command: commands.Command[R], peers: object = None) -> R:
         """Run a command on the cluster leader. Raises KafkaError if the command fails or is
         refused."""
         # Between brokers, commands and replies are sent as union types. Each command class declares
         # the type of its reply.
-        return cast(R, await self._run(cast(commands.AnyCommand, command), peers))
+        return cast(R, await self._run(cast(commands.AnyCommand, command)))
 
-    async def _run(self, command: commands.AnyCommand, peers: Peers) -> commands.Reply:
+    async def _run(self, command: commands.AnyCommand) -> commands.Reply:
         deadline = self._clock.monotonic_ms() + TIMEOUT_MS
         self._check_supported(command)
         schema_rules.check_command(command, self.image.feature_level)
@@ -262,8 +266,8 @@ class Controller:
         again = False
         while True:
             try:
-                reply = await self._try(command, peers)
-            except (PeerLost, TimeoutError) as error:
+                reply = await self._try(command)
+            except (NoResponse, TimeoutError) as error:
                 failure = KafkaError(ErrorCode.NOT_CONTROLLER, str(error))
             except KafkaError as error:
                 if error.code not in RETRIED:
@@ -321,60 +325,54 @@ class Controller:
             return command
         return msgspec.structs.replace(command, request=str(new_uuid(self._random)))
 
-    async def _try(self, command: commands.AnyCommand, peers: Peers) -> commands.Reply:
+    async def _try(self, command: commands.AnyCommand) -> commands.Reply:
         if self.leads:
             async with asyncio.timeout(TIMEOUT_MS / 1000):  # a majority's disks may hang
-                return await self._decide(command, peers)
+                return await self._decide(command)
         leader = self.leader_id
-        if leader in (-1, peers.me.node_id):
+        if leader in (-1, self._peers.me.node_id):
             raise KafkaError(ErrorCode.NOT_CONTROLLER, None)
-        body = msgspec.msgpack.encode(command)
-        answer = await peers.request(leader, METHOD, body, timeout_ms=TIMEOUT_MS)
-        forwarded: commands.Reply = _make_decoder(commands.Reply).decode(answer)
-        return forwarded
+        return await self._calls.ask(leader, RUN_COMMAND, command)
 
-    async def serve(self, body: bytes, peers: Peers) -> bytes:
-        """Run a forwarded command. Raises KafkaError if this broker is not the cluster leader."""
-        command = _make_decoder(commands.AnyCommand).decode(body)
-        return msgspec.msgpack.encode(await self._decide(command, peers))
-
-    async def _decide(self, command: commands.AnyCommand, peers: Peers) -> commands.Reply:
+    async def _decide(self, command: commands.AnyCommand) -> commands.Reply:
+        """Run a command here. Raises KafkaError if this broker is not the cluster leader."""
         reply: commands.Reply = await self._host.submit(command, confirmed=True)
         if isinstance(command, commands.ClientCommand):
             offset = self.partition.state.high_watermark
-            await metadata_propagation.await_brokers(peers, self.image.brokers, offset)
+            brokers = self.image.brokers
+            await metadata_propagation.await_brokers(self._peers, self._calls, brokers, offset)
         return reply
 
-    async def form(self, genesis: Genesis, peers: Peers) -> None:
+    async def form(self, genesis: Genesis, peers: object = None) -> None:
         """Write the genesis (the record that forms the cluster), unless it exists. Retries until it
         succeeds."""
 
         async def attempt() -> None:
             if not self.image.cluster_id:
-                await self.command(commands.FormCluster(genesis.cluster_id, genesis.voters), peers)
+                await self.command(commands.FormCluster(genesis.cluster_id, genesis.voters))
 
         report = functools.partial(log.info, "the cluster is not formed yet: %s")
         await waiting.retry(attempt, KafkaError, FORMATION_RETRY_S, report)
 
-    async def new_producer_id(self, peers: Peers) -> int:
+    async def new_producer_id(self, peers: object = None) -> int:
         """Return the next producer id from this broker's block of ids. The cluster leader
         allocates a new block if needed."""
         async with self._producer_lock:
             if not self._producer_ids or self._producer_ids[0] < producer_ids.lowest(self.image):
-                reply = await self.command(commands.AllocateProducerIds(), peers)
+                reply = await self.command(commands.AllocateProducerIds())
                 self._producer_ids = range(reply.first, reply.first + reply.count)
             first = self._producer_ids[0]
             self._producer_ids = self._producer_ids[1:]
             return first
 
-    async def catch_up(self, peers: Peers) -> None:
+    async def catch_up(self, peers: object = None) -> None:
         """Wait until the image has everything that is committed now. Raises KafkaError.
 
         No command returns the leader's log end offset. As a substitute, this method writes a
         harmless record by allocating a block of producer ids. Once the image contains that record,
         it also contains all earlier records.
         """
-        reply = await self.command(commands.AllocateProducerIds(), peers)
+        reply = await self.command(commands.AllocateProducerIds())
         await self.changes.until(lambda: self.image.next_producer_id >= reply.first + reply.count)
 
 

@@ -179,10 +179,11 @@ class Calls:
         served = self._find(name)
         try:
             request = served.method.request.decode(body)
-        except (msgspec.MsgspecError, ValueError) as error:
-            text = f"cannot decode the request of RPC method {name!r}: {error}"
+            response = await served.run(request, bulk)
+        except (msgspec.MsgspecError, ValueError) as error:  # an invalid UUID raises ValueError
+            text = f"the request of RPC method {name!r} is invalid: {error}"
             raise KafkaError(ErrorCode.INVALID_REQUEST, text) from error
-        return served.method.response.encode(await served.run(request, bulk))
+        return served.method.response.encode(response)
 
     def _find(self, name: str) -> _Served:
         if name in self._served:
