@@ -214,7 +214,12 @@ def test_conflicts_refusals_and_unanswered_requests_are_distinguished():
         ("1", "1000m", True),
         ("1G", "1Gi", False),
         ("0.5", "500m", True),
+        ("1e3", "1k", True),
         ("x", "x", False),
+        ("", "", False),
+        ("NaN", "NaN", False),
+        ("Infinity", "Infinity", False),
+        ("-1Gi", "-1Gi", False),
     ],
 )
 def test_quantities_are_compared_by_value(one, other, same):

@@ -254,7 +254,7 @@ def test_the_pytest_plugin_needs_no_root_and_works_beside_xdist_and_asyncio(
 ) -> None:
     """Two workers, each with a broker of its own, and tests in an event loop."""
     wheels = [build(member, tmp_path) for member in ("broker", "pytest-quorate")]
-    beside = ("pytest-xdist", "pytest-asyncio")  # aiokafka must come with the broker
+    beside = ("pytest-xdist", "pytest-asyncio", "aiokafka")
     programs = install(tmp_path, *wheels, *beside)
     (tmp_path / "test_orders.py").write_text(ASYNC_TESTS)
     (tmp_path / "pytest.ini").write_text(OPTIONS)

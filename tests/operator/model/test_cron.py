@@ -24,6 +24,8 @@ at = datetime.datetime.fromisoformat
         ("0 0 * * 7", "2026-01-11", "2026-01-18"),
         ("0 0 * JAN sun-Tue,5", "2026-01-13", "2026-01-16"),
         ("0 0 15 * mon", "2026-01-12", "2026-01-15"),
+        ("0 0 */10 * fri", "2026-01-11", "2026-01-16"),
+        ("0 0 16 * */6", "2026-01-11", "2026-01-16"),
         ("0 0 29 2 *", "2024-02-29", "2028-02-29"),
     ],
 )
@@ -35,10 +37,10 @@ def test_the_times_before_and_after_a_moment(text, last, upcoming):
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("0 24 * * *", "'24' is not a valid hour"),
-        ("*/0 * * * *", "not a valid minute"),
-        ("0 0 * * fri-mon", "'fri-mon' is not a valid day of the week"),
-        ("0 0 30 2 *", "matches no date"),
+        ("0 24 * * *", "'0 24 .*' is not a valid schedule: Bad hour"),
+        ("*/0 * * * *", "Bad minute"),
+        ("0 0 * * fri-mon", "Bad day-of-week"),
+        ("0 0 30 2 *", "Bad day-of-month.* a date that exists"),
         ("0 0 0 * * *", "pattern"),
     ],
 )

@@ -3,25 +3,22 @@
 from __future__ import annotations
 
 import functools
-import re
 from decimal import Decimal
-from typing import Final
 
-_FORM: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?")
-_FACTORS: Final = {
-    "m": Decimal("0.001"),
-    **{sign: Decimal(1000) ** power for power, sign in enumerate(["", *"kMGTPE"])},
-    **{f"{sign}i": Decimal(1024) ** power for power, sign in enumerate("KMGTPE", start=1)},
-}
+from kubernetes.utils import parse_quantity
+
+MAX_AMOUNT = 2**63 - 1
+"""The largest amount that Kubernetes represents."""
 
 
 @functools.lru_cache(maxsize=128)
 def parse(text: str) -> Decimal | None:
-    """Returns the amount, or None if the text is not a quantity."""
-    match = _FORM.fullmatch(text)
-    if match is None:
+    """Returns the amount, or None if the text is not a quantity from 0 to `MAX_AMOUNT`."""
+    try:
+        amount: Decimal = parse_quantity(text)
+        return amount if 0 <= amount <= MAX_AMOUNT else None
+    except (ValueError, ArithmeticError):  # the library also accepts "NaN", which has no order
         return None
-    return Decimal(match[1]) * _FACTORS[match[2] or ""]
 
 
 def are_equal(first: str, other: str) -> bool:
