@@ -298,3 +298,11 @@ def test_a_snippet_that_mounts_a_volume_declares_it():
     mounting = [block.text for block in every("yaml") if "volumeMounts:" in block.text]
     assert mounting
     assert [text for text in mounting if "volumes:" not in text] == []
+
+
+def test_the_readme_shows_the_quick_start_and_its_status_before_features_and_figures():
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    first_screens = readme[: readme.index("## Supported Kafka features")]
+    example = (ROOT / "examples/quickstart.yaml").read_text(encoding="utf-8")
+    assert example[example.index("apiVersion") :] in first_screens
+    assert "$ kubectl get brokerclusters" in first_screens
