@@ -21,8 +21,8 @@ from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.interfaces.net.peers.peer_connections import PeerRegistry
 from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
 from quorate_broker.runtime.membership import memory
+from quorate_broker.runtime.membership.refilling import Refill
 from quorate_broker.runtime.recovery.replica_recovery import ReplicaRecovery
-from quorate_broker.runtime.replicas.refilling import Refill
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.broker.simulation import layers

@@ -21,7 +21,7 @@ from quorate_broker.interfaces.client import jobs, redrive
 from quorate_broker.runtime.coordinators.fencing import Fencing
 from quorate_broker.runtime.coordinators.owed_markers import Predecessors
 from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
-from quorate_broker.runtime.replicas.forwarded_appends import ProxyAppends
+from quorate_broker.runtime.replicas.forwarded_appends import ForwardedAppends
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.simulation import layers
 from quorate_testkit.broker.simulation.administration import audited_tasks, data_tasks
@@ -249,7 +249,7 @@ def test_a_task_meets_the_native_data_path_and_each_writer() -> None:
 
 
 def test_a_proxy_that_acknowledges_what_it_has_not_stored_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(ProxyAppends, "append", lambda *_: asyncio.sleep(0, 0))
+    monkeypatch.setattr(ForwardedAppends, "append", lambda *_: asyncio.sleep(0, 0))
     assert "of law-posted are lost" in combine(features=(pairs.PROXY,)).error
 
 

@@ -22,9 +22,9 @@ from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.node.listeners import Listeners
 from quorate_broker.runtime.data_path import client_lending
 from quorate_broker.runtime.data_path.data_path import DataPath
+from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.replicas import election_gate
 from quorate_broker.runtime.replicas.partition_health import HealthScan
-from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
 from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker.simulation.whole import options
 from quorate_testkit.broker.simulation.whole.clients import TOPIC, Client

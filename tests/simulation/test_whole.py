@@ -13,7 +13,7 @@ from quorate_broker.interfaces.kafka.fetch import offset_for_leader_epoch
 from quorate_broker.node.broker import Broker
 from quorate_broker.runtime.data_path.data_path import DataPath
 from quorate_broker.runtime.maintenance import read_offsets
-from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
+from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_testkit.broker.simulation import journal_mutations
 from quorate_testkit.broker.simulation.batch import Batch, run_twice
 from quorate_testkit.broker.simulation.checkers import ViolationError

@@ -10,8 +10,8 @@ import pytest
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.node import main
+from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.metadata.controller import Controller
-from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import DATA, SingleNode, produce, running_node

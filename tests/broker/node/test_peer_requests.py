@@ -16,7 +16,6 @@ from quorate_broker.features.proxy.local import LocalPort
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.node import peer_requests
 from quorate_broker.runtime.coordinators import marker_requests, shared_requests
-from quorate_broker.runtime.replicas import forwarded_appends
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.in_process_cluster import (
@@ -40,7 +39,7 @@ async def post(
     """What the HTTP Proxy of that broker does with them."""
     one = cluster.nodes[node]
     assert one.parts is not None
-    append = forwarded_appends.ProxyAppends(one.parts, one.context).append
+    append = one.context.forwarded_appends.append
     return await LocalPort(one.context, append).produce(topic, records, client)
 
 
@@ -87,7 +86,7 @@ async def test_a_batch_whose_acknowledgement_is_lost_with_its_leader_is_stored_o
         others = sorted({1, 2, 3} - {leader})
         node, offsets = cluster.nodes[others[0]], []
         assert node.parts is not None
-        appends = forwarded_appends.ProxyAppends(node.parts, node.context)
+        appends = node.context.forwarded_appends
 
         async def append(*arguments: Any) -> int:
             offsets.append(await appends.append(*arguments))

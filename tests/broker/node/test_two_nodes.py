@@ -6,7 +6,6 @@ import pytest
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.partition.replica import CorruptReplica
-from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.harnesses.in_process_cluster import (
     cluster_with_topic,
 )
@@ -64,5 +63,5 @@ async def test_recover_offers_the_records_in_retired_if_both_replicas_are_quaran
         for partition in partitions:
             partition.fail(CorruptReplica("rot"))
         await cluster.until(lambda: all(one.log.recovering for one in partitions))
-        (found,) = (await quorum_recovery.survey_losses(cluster.nodes[1].parts, ())).partitions
+        (found,) = (await cluster.nodes[1].broker.recovery.quorum.survey_losses(())).partitions
         assert (found.assessment.recoverability, found.kept_records) == ("incomplete", 1)

@@ -50,9 +50,21 @@ def parts_of(partitions: int) -> Any:
         peers=types.SimpleNamespace(alive=lambda node_id: True),
         leaders=Leaders(),
         replica_manager=replica_manager,
-        settings=settings,
+        dynamic_config=types.SimpleNamespace(current=settings),
+        clock=types.SimpleNamespace(monotonic_ms=lambda: 0),
         drop_report=DropReport(),
     )
+
+
+def scan_of(parts: Any) -> partition_health.HealthScan:
+    return partition_health.HealthScan(
+        parts.controller.image, parts.leaders, parts.peers, parts.clock, parts.dynamic_config
+    )
+
+
+def joined(parts: Any) -> JoinedView:
+    given: dict[str, Any] = {one.name: None for one in dataclasses.fields(JoinedView)}
+    return JoinedView(**given | {"parts": parts, "health": scan_of(parts)})
 
 
 def view() -> NodeView:
@@ -73,7 +85,7 @@ def test_the_scan_interval_grows_with_the_number_of_partitions() -> None:
 def test_the_view_of_a_thousand_partitions_is_refreshed_at_most_four_times_a_second() -> None:
     async def drawn_after() -> float:
         seen = view()
-        seen._joined = JoinedView(parts_of(1_000), *[None] * 6)
+        seen._joined = joined(parts_of(1_000))
         before = asyncio.get_running_loop().time()
         seen.refresh_soon()
         assert seen._redraw is not None
@@ -110,7 +122,7 @@ def test_a_replaced_disk_is_not_in_sync_even_if_its_leader_reported_so_before() 
     parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 1, 1, (1, 2)))
 
     async def seen() -> Any:
-        (state,) = JoinedView(parts, *[None] * 6)._topic_states(image.topics["t"])
+        (state,) = joined(parts)._topic_states(image.topics["t"])
         return state
 
     assert asyncio.run(seen()).in_sync == (1, 2)
@@ -141,14 +153,12 @@ def test_a_moving_partition_is_under_replicated_only_by_the_replicas_that_it_nee
     image._update_partitions(image.topics["t"], {0: TargetChanged(target)})
 
     async def seen() -> Any:
-        (state,) = JoinedView(parts, *[None] * 6)._topic_states(image.topics["t"])
+        (state,) = joined(parts)._topic_states(image.topics["t"])
         return state
 
     state = asyncio.run(seen())
     assert (state.lacking, state.status) == (lacking, "in_progress")
-    assert partition_health.HealthScan().measure(parts).under_replicated == (
-        ("kafka/t/0",) if lacking else ()
-    )
+    assert scan_of(parts).measure().under_replicated == (("kafka/t/0",) if lacking else ())
 
 
 def test_the_health_summary_agrees_with_the_state_of_each_partition() -> None:
@@ -166,11 +176,11 @@ def test_the_health_summary_agrees_with_the_state_of_each_partition() -> None:
     image.topics = {"t": changed}
 
     async def states() -> list[Any]:
-        return list(JoinedView(parts, *[None] * 6)._topic_states(changed))
+        return list(joined(parts)._topic_states(changed))
 
     seen = asyncio.run(states())
     led = [state for state in seen if state.leader_id != NO_LEADER]
-    found = partition_health.HealthScan().measure(parts)
+    found = scan_of(parts).measure()
     assert found.leaderless == ("kafka/t/3",)
     assert found.leaderless == tuple(state.path for state in seen if state not in led)
     assert found.under_replicated == ("kafka/t/1",)
@@ -184,7 +194,7 @@ def test_the_health_summary_counts_leaderless_partitions_with_one_replica(replic
     topic = parts.controller.image.topics["t"]
     alone = dataclasses.replace(topic.partitions[0], voters=(ONE, OTHER)[:replicas])
     parts.controller.image.topics = {"t": dataclasses.replace(topic, partitions=(alone,))}
-    found = partition_health.HealthScan().measure(parts)
+    found = scan_of(parts).measure()
     assert (found.leaderless, found.leaderless_singles) == (("kafka/t/0",), int(replicas == 1))
 
 
@@ -197,14 +207,14 @@ def test_a_partition_with_fewer_in_sync_than_are_asked_for_takes_no_records(
 ) -> None:
     """Asked for by the topic, or else by the cluster; never more than it has replicas."""
     parts = parts_of(2)
-    parts.settings = config.Settings(min_insync_replicas=cluster)
+    parts.dynamic_config.current = config.Settings(min_insync_replicas=cluster)
     image = parts.controller.image
     image.topics = {"t": dataclasses.replace(image.topics["t"], config=topic)}
     parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 1, 2, (2,)))
     parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 1), 1, 2, (1, 2)))
-    assert partition_health.HealthScan().measure(parts).unwritable == unwritable
-    parts.settings = config.Settings(min_insync_replicas=9)
-    assert "kafka/t/1" not in partition_health.HealthScan().measure(parts).unwritable
+    assert scan_of(parts).measure().unwritable == unwritable
+    parts.dynamic_config.current = config.Settings(min_insync_replicas=9)
+    assert "kafka/t/1" not in scan_of(parts).measure().unwritable
 
 
 def test_the_lag_of_a_broker_changes_the_view_only_a_few_times() -> None:
@@ -215,33 +225,33 @@ def test_the_lag_of_a_broker_changes_the_view_only_a_few_times() -> None:
 
 
 def test_the_health_scan_skips_a_large_topic_only_while_nothing_changes(monkeypatch):
-    parts, scan = parts_of(20), partition_health.HealthScan()
-    parts.clock = types.SimpleNamespace(monotonic_ms=lambda: 0)
+    parts = parts_of(20)
+    scan = scan_of(parts)
     image, leaders, groups = parts.controller.image, parts.leaders, group_names(TOPIC, 20)
     for group in groups:
         leaders.update_from_leader(LeaderClaim(group, 1, 1, (1, 2)))
-    before = scan.measure(parts)
+    before = scan.measure()
     with monkeypatch.context() as patch:
         patch.setattr(partition_health, "_judge", None)
-        assert scan.measure(parts) == before
+        assert scan.measure() == before
     for change in (
         lambda: leaders.update_from_leader(LeaderClaim(groups[3], 1, 1, (1,))),
-        lambda: setattr(parts, "settings", config.Settings(min_insync_replicas=2)),
+        lambda: setattr(parts.dynamic_config, "current", config.Settings(min_insync_replicas=2)),
         lambda: image._update_partitions(image.topics["t"], {3: TargetChanged((ONE,))}),
         lambda: leaders.update_from_replica(groups[5], 2, NO_LEADER, 0),
         lambda: setattr(parts.clock, "monotonic_ms", lambda: RESTARTS.transfer_ms),
         lambda: setattr(parts.peers, "alive", lambda _: False),
     ):
         change()
-        assert before != (before := scan.measure(parts))
-        assert before == partition_health.HealthScan().measure(parts)
+        assert before != (before := scan.measure())
+        assert before == scan_of(parts).measure()
 
 
 @pytest.mark.virtual_time
 async def test_the_scans_of_many_partitions_take_several_passes() -> None:
     parts = parts_of(20_000)
     parts.replica_manager.peek = lambda *_: None
-    reconciler, scan = MembershipReconciler(parts), partition_health.HealthScan()
+    reconciler = MembershipReconciler(parts)
     for number in range(3_000):
         created = records.TopicCreated(str(uuid.uuid4()), f"t{number}", ((ONE,),), {}, False)
         parts.controller.image.apply(created)
@@ -249,7 +259,7 @@ async def test_the_scans_of_many_partitions_take_several_passes() -> None:
         await reconciler._reconcile_partitions(parts.controller.image)
     assert max(calls.values()) < calls.total() / 10
     seen, found = view(), []
-    seen._joined, seen._health = JoinedView(parts, *[None] * 6), scan
+    seen._joined = joined(parts)
     seen._build_overview = lambda health: found.append(health) or seen._overview
     with calls_by_pass() as calls:
         seen.refresh_soon()
@@ -261,7 +271,7 @@ async def test_the_scans_of_many_partitions_take_several_passes() -> None:
 @pytest.mark.virtual_time
 async def test_a_scan_that_ends_after_a_later_one_is_dropped() -> None:
     seen, found = view(), []
-    seen._joined = JoinedView(parts_of(100), *[None] * 6)
+    seen._joined = joined(parts_of(100))
     seen._build_overview = lambda health: found.append(health) or seen._overview
     earlier = seen._refresh_in_steps()
     next(earlier)

@@ -29,6 +29,7 @@ from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.kafka.response_memory import ResponseMemory
 from quorate_broker.node.features import Features
 from quorate_broker.node.local_replicas import LocalReplicas
+from quorate_broker.node.recovery import Recovery
 from quorate_broker.runtime import loop_watch, memory_watch
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
@@ -41,6 +42,7 @@ from quorate_broker.runtime.maintenance import topic_usage
 from quorate_broker.runtime.maintenance.config_publisher import ConfigPublisher
 from quorate_broker.runtime.maintenance.deleted_topics import DeletedTopicFiles
 from quorate_broker.runtime.maintenance.log_maintenance import LogMaintenance
+from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
 from quorate_broker.runtime.membership import conflicts, copies
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
@@ -48,18 +50,18 @@ from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.membership.gossip import GossipService
 from quorate_broker.runtime.membership.membership_reconciler import MembershipReconciler
 from quorate_broker.runtime.membership.peer_addresses import PeerAddresses
+from quorate_broker.runtime.membership.proxy_addresses import ProxyAddresses
+from quorate_broker.runtime.membership.reassignment_progress import ReassignmentProgress
+from quorate_broker.runtime.membership.refilling import Refill
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
 from quorate_broker.runtime.metadata.fence import Fence
-from quorate_broker.runtime.metadata.spare import SpareMetadata
-from quorate_broker.runtime.recovery.survivors import Survivors
-from quorate_broker.runtime.replicas import offline_replicas
 from quorate_broker.runtime.replicas.fitness import Ranking
 from quorate_broker.runtime.replicas.hand_over import HandOver
 from quorate_broker.runtime.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.runtime.replicas.liveness import Liveness
+from quorate_broker.runtime.replicas.partition_health import HealthScan
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, group_names
-from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
-from quorate_broker.runtime.replicas.retired_logs import RetiredLogs
+from quorate_broker.runtime.replicas.replica_removal import ReplicaRemoval
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.security.users import Users
 from quorate_broker.runtime.storage.slow_disk import StallWatch
@@ -84,17 +86,7 @@ class Broker:
         broker.config_publisher.subscribe(broker.context)
         broker.parts.controller.on_leading(broker._became_controller)
         resources.peers.route_around(METADATA_GROUP, broker._route_changed)
-        resources.view.join(
-            JoinedView(
-                broker.parts,
-                broker.context,
-                broker.users,
-                broker.flanking_nodes,
-                broker._dns,
-                broker._leader_balancer,
-                features.balancing.balancer,
-            )
-        )
+        resources.view.join(broker._build_view())
         if broker._alive_brokers() != [resources.peers.me.node_id]:
             broker._hasten_first_election()
         return broker
@@ -140,7 +132,9 @@ class Broker:
             applied=self._metadata_changed,
             takes_topics=self._takes_topics,
         )
-        self.flanking_nodes = FlankingNodes(controller, peers, clock, self._flanking_changed)
+        self.flanking_nodes = FlankingNodes(
+            peers.me.node_id, controller, resources.calls, clock, self._flanking_changed
+        )
         self.parts = parts = BrokerComponents(
             dynamic_config,
             clock,
@@ -164,17 +158,19 @@ class Broker:
         native_path = None if self.extension is None else self.extension.path
         self.context = NodeContext(parts, resources.authorizer, disk_space, native_path)
         self.users = Users(self.context, source)
-        self.spare = SpareMetadata(parts, resources, replicas.is_only_member)
-        self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, self.spare.covers)
-        self._dns = DnsReadiness(parts, environment.resolves, self._view.has_java_clients)
+        self.recovery = Recovery(resources, replicas, parts, self.context.transactions.fencing)
+        self.replica_reconciler = self._build_replica_reconciler()
+        self._dns = DnsReadiness(
+            controller.image, peers, clock, environment.resolves, self._view.has_java_clients
+        )
         self._membership_reconciler = MembershipReconciler(parts, replicas.events.replicas_changed)
         self._peer_addresses = PeerAddresses(peers, resources.cluster_memory.known.seeds)
         ranking = Ranking(controller.image, leaders, peers.alive, self._dns.is_resolvable)
-        self._hand_over = HandOver(parts, ranking)
+        self._hand_over = HandOver(peers.me.node_id, manager, ranking, clock)
         rpc = resources.settings.rpc_advertised
         refresh = self._view.refresh_soon
         address = rpc.host, rpc.port
-        self._leader_balancer = LeaderBalancer(parts, ranking)
+        self._leader_balancer = LeaderBalancer(manager, ranking, peers, clock, dynamic_config)
         flanking = self.flanking_nodes
         reports = resources.progress_reports
         self._gossip = GossipService(
@@ -190,6 +186,44 @@ class Broker:
         retention = self._log_maintenance.retention
         self.space_reclaimer = SpaceReclaimer(
             parts, self.context, disk_space, retention, self._deleted_topics.free
+        )
+
+    def _build_replica_reconciler(self) -> ReplicaReconciler:
+        parts = self.parts
+        me = parts.peers.me
+        return ReplicaReconciler(
+            controller=parts.controller,
+            replica_manager=parts.replica_manager,
+            leaders=parts.leaders,
+            me=me,
+            removal=ReplicaRemoval(me, parts.replica_manager, parts.leaders, parts.calls),
+            groups=self.context.groups,
+            transactions=self.context.transactions,
+            backups=parts.backups,
+            datadir=self._resources.datadir,
+            disks=parts.disks,
+            clock=parts.clock,
+            dynamic_config=parts.dynamic_config,
+            is_final=self.recovery.spare.covers,
+        )
+
+    def _build_view(self) -> JoinedView:
+        parts = self.parts
+        image = parts.controller.image
+        manager = parts.replica_manager
+        return JoinedView(
+            parts=parts,
+            context=self.context,
+            users=self.users,
+            flanking_nodes=self.flanking_nodes,
+            dns=self._dns,
+            leader_balancer=self._leader_balancer,
+            factor_planner=self.features.balancing.balancer,
+            health=HealthScan(image, parts.leaders, parts.peers, parts.clock, parts.dynamic_config),
+            refill=Refill(parts.peers.me, parts.controller, manager, parts.leaders),
+            moves=ReassignmentProgress(image, manager, parts.leaders, parts.peers, parts.calls),
+            proxy_addresses=ProxyAddresses(image, parts.peers, parts.calls, parts.dynamic_config),
+            recovery=self.recovery.quorum,
         )
 
     @property
@@ -225,7 +259,6 @@ class Broker:
     def background_tasks(self) -> Tasks:
         """Return the broker's background tasks, keyed by task name."""
         parts = self.parts
-        disk = self._resources.environment.disk
         users_file = self._resources.settings.bootstrap_users_location
         first_users = {"first users": self.users.create_first(users_file)} if users_file else {}
         tokens = self.context.tokens
@@ -249,11 +282,9 @@ class Broker:
                 "disk forecast": self._forecast_disk(),
                 "space reclaimer": self.space_reclaimer.run(),
                 "deleted topics": self._deleted_topics.run(),
-                "replica recovery": self._replicas.recovery.run(),
-                "offline replicas": offline_replicas.report(parts),
-                "retired logs": RetiredLogs(parts, disk, self.disk_space).run(),
-                "spare metadata": self.spare.run(),
-                "survivors": Survivors(parts, lambda: self._view.serving).run(),
+            }
+            | self.recovery.tasks()
+            | {
                 "settings": self.config_publisher.run(),
                 "transaction markers": self.context.transactions.run(),
                 "share states": self.context.share_sessions.run(),
@@ -282,9 +313,16 @@ class Broker:
     async def _tick(self) -> None:
         """Run the broker's periodic work. Partitions have their own timers."""
         alive: list[int] = []
-        liveness = Liveness(self.parts)
-        fence = Fence(self.parts, lambda: self._view.servers)
-        scheduler = self.parts.replica_manager.scheduler
+        parts = self.parts
+        scheduler = parts.replica_manager.scheduler
+        liveness = Liveness(scheduler, parts.peers, parts.leaders, parts.conditions, parts.settings)
+        fence = Fence(
+            parts.controller,
+            parts.leaders,
+            parts.conditions,
+            parts.dynamic_config,
+            self._clock.monotonic_ms(),
+        )
         stalls = StallWatch(self.parts.disks, scheduler.health, self._clock.monotonic_ms())
         wrong_clocks: list[int] = []
         if (collector := self._resources.environment.collector) is not None:
@@ -292,7 +330,7 @@ class Broker:
         while True:
             now_ms = self._clock.monotonic_ms()
             liveness.tick(now_ms)
-            fence.tick(now_ms)
+            fence.tick(now_ms, self._view.servers)
             if collector is not None:
                 collector.review(scheduler.replica_count, now_ms, self._count_client_bytes)
             if self._view.serving and self.replica_reconciler.has_tried_all:

@@ -28,8 +28,9 @@ from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.runtime.events.event_log import Kind
 from quorate_broker.runtime.events.partition_events import PartitionEvents
 from quorate_broker.runtime.events.timeline import Timeline
-from quorate_broker.runtime.metadata import spare
 from quorate_broker.runtime.metadata.controller import MetadataGroup
+from quorate_broker.runtime.recovery import spare
+from quorate_broker.runtime.recovery.damaged_logs import DamagedLogs
 from quorate_broker.runtime.recovery.replica_recovery import ReplicaRecovery
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.replicas.group_names import GroupNames
@@ -81,6 +82,7 @@ class LocalReplicas:
         log."""
         self.other_bytes = 0
         """The memory to which the log cache gives way."""
+        self.damaged_logs = DamagedLogs(environment.disk)
         replica_resources = ReplicaResources(
             peers.me,
             environment.disk,
@@ -94,6 +96,7 @@ class LocalReplicas:
             self._is_replaced,
             find_leader=lambda group: self.leaders.get(group).leader_id,
             find_pressure=peers.backlogs.find_pressure,
+            release_folder=self.damaged_logs.forget,
         )
         self.manager = ReplicaManager(replica_resources, self)
         self.timeline = Timeline(clock.wall_ms, METADATA_GROUP)

@@ -301,7 +301,7 @@ class Node:
             self.restarts = True
         elif self.failure is None and self._stop.is_set():
             if self.broker is not None:
-                self.broker.spare.save_at_stop()
+                self.broker.recovery.spare.save_at_stop()
             try:
                 self._datadir.seal()
                 self._progress.record_stop()

@@ -30,15 +30,9 @@ from quorate_broker.runtime.coordinators import (
 from quorate_broker.runtime.feature import Answer, Feature
 from quorate_broker.runtime.maintenance import disk_usage, dropped_records, read_offsets
 from quorate_broker.runtime.membership import (
-    flanking_nodes,
     formation,
     joining,
-    proxy_addresses,
-    reassignment_progress,
 )
-from quorate_broker.runtime.metadata import metadata_quorum
-from quorate_broker.runtime.recovery import borrowing, quorum_recovery, survivors
-from quorate_broker.runtime.replicas import forwarded_appends, leadership_transfer, replica_removal
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 
@@ -89,17 +83,9 @@ def _refuse_while_starting(call: Call) -> NoReturn:
 
 
 HANDLERS: dict[str, Handler] = {
-    borrowing.METHOD: _with_parts(borrowing.serve),
     disk_usage.METHOD: _with_parts(disk_usage.serve),
     dropped_records.METHOD: _with_parts(dropped_records.serve),
     joining.METHOD: _with_parts(joining.serve),
-    metadata_quorum.METHOD: _with_parts(metadata_quorum.serve),
-    proxy_addresses.METHOD: _with_parts(proxy_addresses.serve),
-    quorum_recovery.RECOVER: _with_parts(quorum_recovery.serve_recover),
-    quorum_recovery.SURVEY: _with_parts(quorum_recovery.serve_survey),
-    reassignment_progress.METHOD: _with_parts(reassignment_progress.serve),
-    replica_removal.METHOD: _with_parts(replica_removal.serve),
-    survivors.METHOD: _with_parts(survivors.serve),
     marker_requests.METHOD: lambda call: call.broker.context.transactions.marker_requests.serve(
         call.body
     ),
@@ -114,17 +100,6 @@ HANDLERS: dict[str, Handler] = {
     fencing.METHOD: lambda call: call.broker.context.transactions.fencing.serve(call.body),
     begun_partitions.METHOD: lambda call: call.broker.context.transactions.begun.serve(call.body),
     shared_requests.METHOD: lambda call: call.broker.context.transactions.serve_shared(call.body),
-    forwarded_appends.METHOD: _for_client(
-        lambda call: forwarded_appends.serve(call.broker.context, call.body, call.bulk)
-    ),
-    **dict.fromkeys(
-        flanking_nodes.METHODS,
-        lambda call: call.broker.flanking_nodes.serve(call.method, call.body),
-    ),
-    **dict.fromkeys(
-        (leadership_transfer.METHOD, leadership_transfer.MANUAL_TRANSFER),
-        lambda call: call.broker.context.transfers.serve(call.method, call.body),
-    ),
     # This method is refused until its component starts and calls `PeerRequests.register`.
     formation.METHOD: _refuse_while_starting,
 }

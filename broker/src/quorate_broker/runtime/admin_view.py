@@ -48,10 +48,8 @@ from quorate_broker.runtime.membership import (
     decommission_status,
     maintenance_mode,
     proxy_addresses,
-    reassignment_progress,
 )
-from quorate_broker.runtime.recovery import quorum_recovery
-from quorate_broker.runtime.replicas import partition_health, refilling
+from quorate_broker.runtime.replicas import partition_health
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.runtime.security.users import Users
 from quorate_broker.shared import config, long_passes, loop_load, pacing, portability
@@ -99,7 +97,6 @@ class NodeView:
         self._security = security
         self._loop = asyncio.get_running_loop()
         self._joined: JoinedView | None = None
-        self._health = partition_health.HealthScan()
         self._begun_scans = self._shown_scan = 0
         self._redraw: asyncio.TimerHandle | None = None
         self._waiting: dict[asyncio.Future[None], None] = {}
@@ -108,7 +105,6 @@ class NodeView:
         )
         self.serving = False
         self.conditions = Conditions(self.refresh_soon)
-        self._refill = refilling.Refill()
         self.servers: list[Server] = []
         self._features: Sequence[AdminFeature] = ()
 
@@ -145,7 +141,7 @@ class NodeView:
         if not self.serving or self._member.parts.replica_manager.health.is_disk_hung:
             return False
         parts = self._member.parts
-        return not parts.controller.refusal and self._refill.is_complete(parts)
+        return not parts.controller.refusal and self._member.refill.is_complete()
 
     @property
     def image(self) -> Image:
@@ -249,7 +245,7 @@ class NodeView:
         if self._joined is None:
             return
         self._begun_scans = scan = self._begun_scans + 1
-        found = yield from self._health.measure_in_steps(self._joined.parts)
+        found = yield from self._joined.health.measure_in_steps()
         if scan < self._shown_scan:  # a later scan has ended first
             return
         self._shown_scan = scan
@@ -299,8 +295,7 @@ class NodeView:
         await self._joined.context.transfers.transfer(group, state.leader_id, target)
 
     async def controller(self, command: commands.Command[R]) -> R:
-        parts = self._member.parts
-        return await parts.controller.command(command, parts.peers)
+        return await self._member.parts.controller.command(command)
 
     async def plan_factors(
         self, asked: Sequence[tuple[str, int]]
@@ -308,10 +303,10 @@ class NodeView:
         return await self._member.factor_planner.plan_factors(asked)
 
     async def find_losses(self, lost: Collection[int]) -> Findings:
-        return await quorum_recovery.survey_losses(self._member.parts, lost)
+        return await self._member.recovery.survey_losses(lost)
 
     async def recover(self, lost: Collection[int], begin_empty: Collection[str]) -> Findings:
-        return await quorum_recovery.recover(self._member.parts, lost, begin_empty)
+        return await self._member.recovery.recover(lost, begin_empty)
 
     async def list_transactions(self) -> list[OpenTransaction]:
         parts = self._member.parts
@@ -334,10 +329,14 @@ class NodeView:
         }
 
     async def decommission_status(self, node_id: int) -> Decommission | None:
-        return await decommission_status.status(self._member.parts, node_id)
+        parts = self._member.parts
+        image = parts.controller.image
+        return await decommission_status.status(
+            image, parts.replica_manager, parts.leaders, node_id
+        )
 
     async def moving(self, node_id: int | None = None) -> Sequence[PartitionMove]:
-        return await reassignment_progress.list_moves(self._member.parts, node_id)
+        return await self._member.moves.list_moves(node_id)
 
     async def wait_until_applied(self, is_applied: Callable[[Image], bool]) -> None:
         """Wait until this broker's metadata and overview show a committed change."""
@@ -346,7 +345,8 @@ class NodeView:
         await pacing.finish(self._refresh_in_steps())
 
     def maintenance_status(self, node_id: int) -> MaintenanceStatus:
-        return maintenance_mode.status(self._member.parts, node_id)
+        parts = self._member.parts
+        return maintenance_mode.status(parts.controller, parts.leaders, parts.peers, node_id)
 
     async def register_flanking(self, node: FlankingNode) -> None:
         await self._member.flanking_nodes.register(node)
@@ -355,7 +355,7 @@ class NodeView:
         await self._member.flanking_nodes.remove(node_id, incarnation)
 
     async def proxy_addresses(self) -> dict[int, str]:
-        found = await proxy_addresses.of_brokers(self._member.parts)
+        found = await self._member.proxy_addresses.of_brokers()
         nodes = self._member.flanking_nodes.nodes()
         return found | proxy_addresses.of_flanking(nodes, self.settings)
 

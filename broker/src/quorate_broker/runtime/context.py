@@ -42,9 +42,10 @@ from quorate_broker.runtime.coordinators.share_states import ShareStates
 from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
 from quorate_broker.runtime.memory_watch import Uses
-from quorate_broker.runtime.metadata import metadata_quorum
+from quorate_broker.runtime.metadata.metadata_quorum import MetadataQuorum
 from quorate_broker.runtime.producer_memory import ProducerMemory
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.forwarded_appends import ForwardedAppends
 from quorate_broker.runtime.replicas.leadership_transfer import Transfers
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.runtime.security.authentication import Authentication
@@ -82,7 +83,13 @@ class NodeContext:
         self._extension = extension
         self._parts = parts
         self._disk_space = disk_space
-        self.transfers = Transfers(parts.replica_manager, parts.peers, parts.leaders)
+        self.transfers = Transfers(
+            parts.peers.me.node_id, parts.replica_manager, parts.leaders, parts.calls
+        )
+        self.forwarded_appends = ForwardedAppends(
+            self, parts.calls, parts.controller.refuse_if_fenced
+        )
+        self._quorum = MetadataQuorum(parts.controller, parts.calls, parts.clock)
         self.groups = groups = GroupCoordinators(parts)
         self.coordinate = groups.coordinate
         self.coordinate_all = groups.coordinate_all
@@ -117,7 +124,7 @@ class NodeContext:
         )
         self.share_sessions = ShareSessions()
         self.share_states = ShareStates(parts, self)
-        self.dead_letters = DeadLetters(parts, self)
+        self.dead_letters = DeadLetters(parts, self, self.forwarded_appends)
         self.client_metrics = ClientMetrics(lambda: new_uuid(parts.random))
         self.recent_deletions = RecentDeletions()
         self.commit_log = CommitLog()
@@ -231,7 +238,7 @@ class NodeContext:
         await self.transfers.transfer(group_name(topic_id, index), leader_id, target)
 
     async def metadata_quorum(self) -> QuorumStatus:
-        return await metadata_quorum.describe(self._parts)
+        return await self._quorum.describe()
 
     def disk_space(self) -> tuple[int, int]:
         space = self._disk_space

@@ -12,7 +12,9 @@ from dataclasses import dataclass
 
 from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.core.metadata.records import PLANNED_DEPARTURES, Member
+from quorate_broker.core.metadata.records import Member
+from quorate_broker.core.metadata.replicas import failure_points
+from quorate_broker.core.metadata.replicas.failure_points import FailurePoint, Quorum
 from quorate_broker.core.metadata.replicas.replication_factor import find_short_internal_topics
 from quorate_broker.core.metadata.topics import store_claim
 from quorate_broker.core.partition.replica_state import NO_LEADER
@@ -32,6 +34,10 @@ from quorate_broker.runtime.feature_ports import FactorPlanner
 from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
+from quorate_broker.runtime.membership.proxy_addresses import ProxyAddresses
+from quorate_broker.runtime.membership.reassignment_progress import ReassignmentProgress
+from quorate_broker.runtime.membership.refilling import Refill
+from quorate_broker.runtime.recovery.quorum_recovery import QuorumRecovery
 from quorate_broker.runtime.replicas import partition_health
 from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST
 from quorate_broker.runtime.replicas.leader_balancer import LeaderBalancer
@@ -44,7 +50,7 @@ from quorate_broker.runtime.security.users import Users
 from quorate_broker.shared import config, pacing
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class JoinedView:
     parts: BrokerComponents
     context: NodeContext
@@ -53,6 +59,11 @@ class JoinedView:
     dns: DnsReadiness
     leader_balancer: LeaderBalancer
     factor_planner: FactorPlanner
+    health: partition_health.HealthScan
+    refill: Refill
+    moves: ReassignmentProgress
+    proxy_addresses: ProxyAddresses
+    recovery: QuorumRecovery
 
     async def load(self) -> tuple[int, int]:
         parts = self.parts
@@ -101,7 +112,6 @@ class JoinedView:
         parts = self.parts
         controller = self.parts.controller
         leader_id = controller.leader_id
-        plans_departures = controller.image.feature_level >= PLANNED_DEPARTURES
         return Overview(
             version=version,
             cluster_id=parts.peers.cluster_id,
@@ -110,14 +120,14 @@ class JoinedView:
             transitions=controller.transitions,
             members=tuple(self._build_members(found.behind)),
             departed=tuple(sorted(controller.image.departed)),
-            departures=controller.image.departures if plans_departures else None,
+            departures=controller.image.departures,
             flanking=self.flanking_nodes.nodes(),
             unavailable_partitions=found.leaderless,
             unavailable_singles=found.leaderless_singles,
             under_replicated_partitions=found.under_replicated,
             unwritable_partitions=found.unwritable,
             too_many_replicas=replica_limit.find_excess(controller.image),
-            failure_points=partition_health.find_failure_points(parts, found.quorums),
+            failure_points=self._find_failure_points(found.quorums),
             conditions=self._list_conditions(),
             short_internal_topics=find_short_internal_topics(controller.image, parts.settings),
             feature_level=controller.image.feature_level,
@@ -129,6 +139,23 @@ class JoinedView:
             store_holds_records=store_claim.holds_records(controller.image),
             users_version=controller.image.users_version,
         )
+
+    def _find_failure_points(self, quorums: Mapping[Quorum, list[str]]) -> tuple[FailurePoint, ...]:
+        parts = self.parts
+        controller = parts.controller
+        running = {
+            node_id: broker.rack or ""
+            for node_id, broker in controller.image.brokers.items()
+            if node_id == parts.settings.node_id or parts.peers.alive(node_id)
+        }
+        voters = [
+            Member(one.node_id, one.incarnation)
+            for one in controller.partition.state.members.voters
+        ]
+        isr = parts.leaders.get(METADATA_GROUP).isr
+        in_sync = partition_health.in_sync_with_current_disk(isr, voters, controller.members)
+        metadata = Quorum(in_sync, len(voters))
+        return failure_points.find(quorums, metadata, running)
 
     def _list_conditions(self) -> dict[int, tuple[Condition, ...]]:
         parts = self.parts

@@ -14,7 +14,6 @@ from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.voters import Seats
 from quorate_broker.core.metadata.records import Member
-from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster, running_cluster
 
 pytestmark = pytest.mark.virtual_time
@@ -150,5 +149,5 @@ async def test_a_broker_that_does_not_vote_can_recover_the_metadata_alone() -> N
             cluster.network.cut(one, left)
         parts = cluster.nodes[left].context._parts
         await cluster.until(lambda: parts.controller.leader_id == -1)
-        await quorum_recovery.recover(parts, lost, ())
+        await cluster.nodes[left].broker.recovery.quorum.recover(lost, ())
         assert parts.controller.leads

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import functools
 import re
-import types
 from collections.abc import Sequence
 from typing import Any
 
@@ -24,6 +23,7 @@ from quorate_broker.features.proxy import app as proxy
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.interfaces.admin import app as admin
 from quorate_broker.interfaces.admin.http import access
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.node import peer_requests
 from quorate_broker.node.features import Features
 from quorate_broker.runtime.replicas import forwarded_appends
@@ -219,7 +219,7 @@ OWN_NAME = {
 
 @pytest.mark.virtual_time
 async def test_every_method_between_brokers_has_its_row() -> None:
-    for_clients = {forwarded_appends.METHOD, "dashboard", "kafka-request", "proxy-consumer"}
+    for_clients = {forwarded_appends.PRODUCE.name, "dashboard", "kafka-request", "proxy-consumer"}
     of_features = {method for one in Features(None, 0) for method in one.requests()}
     async with cluster_with_topic(1) as cluster:
         served = {method.name for method in cluster.nodes[1].parts.calls.methods}
@@ -234,13 +234,10 @@ def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
         topic_id = str(node.image.topics[NAME].id)
         sender = forwarded_appends.Sender("User", "alice", ALICE.host)
         asked = forwarded_appends.Produce(topic_id, 0, 1000, sender)
-        parts = types.SimpleNamespace(
-            controller=types.SimpleNamespace(refuse_if_fenced=lambda: None)
-        )
-        broker = types.SimpleNamespace(context=node, parts=parts)
-        serving = peer_requests.PeerRequests(lambda: broker, (), None)
+        serving = Calls(None)
+        forwarded_appends.ForwardedAppends(node, serving, lambda: None)
         records = memoryview(batch.build([batch.Record(None, b"x")], timestamp_ms=1))
-        await serving.serve(forwarded_appends.METHOD, msgspec.msgpack.encode(asked), records)
+        await serving.serve(forwarded_appends.PRODUCE.name, msgspec.msgpack.encode(asked), records)
 
     right = (Op.WRITE, TOPIC)
     for given in ((), (allow(right), deny(right))):

@@ -311,7 +311,7 @@ async def test_a_line_over_http_takes_no_neighbour_with_it_and_counts_once(is_fo
     async with running("true", 3, value_schema_validation="json") as site:
         await site.registry.register("t-value", NUMBERS, schemaType="JSON")
         broker = site.other if is_forwarded else site.leader
-        appends = forwarded_appends.ProxyAppends(broker.parts, broker.context)
+        appends = broker.context.forwarded_appends
         lines = [b'{"n":%d}' % n if n % 3 else b'{"n":null}' for n in range(600)]
         sent = [ProxyRecord(None, line) for line in lines]
         results = await LocalPort(broker.context, appends.append).produce("t", sent, UNKNOWN, True)
@@ -325,13 +325,11 @@ async def test_only_a_brokers_own_records_are_exempt() -> None:
     async with running("true", 3, value_schema_validation="id") as site:
         topic_id = str(site.other.context.image.topics["t"].id)
         built = batch.build([Record(None, b"text")], timestamp_ms=site.cluster.clock.wall_ms())
-        place = site.other.parts, site.other.context
+        appends = site.other.context.forwarded_appends
         own = forwarded_appends.Produce(topic_id, 0, 5_000, is_own=True)
-        assert await forwarded_appends.append_anywhere(*place, own, built) == 0
+        assert await appends.append_anywhere(own, built) == 0
         with pytest.raises(KafkaError, match="does not start with the id"):
-            await forwarded_appends.append_anywhere(
-                *place, forwarded_appends.Produce(topic_id, 0, 5_000), built
-            )
+            await appends.append_anywhere(forwarded_appends.Produce(topic_id, 0, 5_000), built)
 
 
 async def test_examples_need_the_right_to_read_the_topic(monkeypatch) -> None:

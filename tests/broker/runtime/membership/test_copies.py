@@ -5,7 +5,6 @@ import pytest
 from quorate_broker.cli.commands import recovery_report
 from quorate_broker.core.log.datadir import MAX_START_IDS, DataDir
 from quorate_broker.interfaces.admin.brokers import recovery
-from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.changing_disks import COMPACTED, on_disks, run
 
@@ -21,7 +20,7 @@ def is_ready(site, node_id):
 
 
 async def preview(site):
-    found = await quorum_recovery.survey_losses(site.broker().parts, ())
+    found = await site.broker().recovery.quorum.survey_losses(())
     return recovery.findings(found)
 
 

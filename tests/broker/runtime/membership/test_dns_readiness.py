@@ -28,8 +28,9 @@ class Node:
         self.known = {"host-1"}
         self.clock = ManualClock()
         self.address, self.has_java_clients = "10.0.0.1", False
-        self.controller = self.peers = self
-        self.names = DnsReadiness(cast(Any, self), self.finds, lambda: self.has_java_clients)
+        self.names = DnsReadiness(
+            self.image, cast(Any, self), self.clock, self.finds, lambda: self.has_java_clients
+        )
 
     def alive(self, node_id: int) -> bool:
         return node_id in self.up

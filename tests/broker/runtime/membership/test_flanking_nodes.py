@@ -6,7 +6,9 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any, cast
 
+from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.admin.flanking.flanking_registry import TIME_TO_LIVE_MS, FlankingNode
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.metadata.controller import Controller
@@ -28,8 +30,9 @@ class Seen:
             leads=False, partition=SimpleNamespace(state=SimpleNamespace(term=1)), leader_id=2
         )
         self.changes = 0
+        peers = cast(Peers, SimpleNamespace(me=Peer(1, "disk")))
         self.flanking_nodes = FlankingNodes(
-            cast(Controller, self.controller), cast(Peers, None), self.clock, self._changed
+            1, cast(Controller, self.controller), Calls(peers), self.clock, self._changed
         )
 
     def _changed(self) -> None:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import dataclasses
 import uuid
-from typing import Any, cast
 
 from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Image
@@ -34,10 +32,6 @@ class Node:
         groups = [METADATA_GROUP, *(group_name(TOPIC, index) for index in range(partitions))]
         for group in groups:
             self.leaders.update_from_leader(LeaderClaim(group, 1, 1, (1, 2, 3)))
-        parts = dataclasses.make_dataclass(
-            "BrokerComponents", ("controller", "peers", "replica_manager", "leaders")
-        )
-        self.parts = cast(Any, parts(self, self, self, self.leaders))
 
     def alive(self, node_id: int) -> bool:
         return node_id in self.up
@@ -47,7 +41,7 @@ def test_the_status_counts_what_it_leads_and_what_nobody_else_can_lead() -> None
     node = Node(2)
 
     def status() -> MaintenanceStatus:
-        return maintenance_mode.status(node.parts, 1)
+        return maintenance_mode.status(node, node.leaders, node, 1)
 
     assert status() == MaintenanceStatus(partitions=3, eligible=3, failed=0)
     node.leaders.update_from_leader(LeaderClaim(METADATA_GROUP, 2, 2, (1, 2, 3)))

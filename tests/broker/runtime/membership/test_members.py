@@ -16,13 +16,14 @@ from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.state_machine import ClusterStateMachine, Defaults
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.messages import Peer
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.peers.peers import PeerLost
 from quorate_broker.runtime.membership import decommission_status, joining
 from quorate_broker.runtime.membership.membership_reconciler import MembershipReconciler, to_peers
 from quorate_broker.runtime.membership.peer_addresses import PeerAddresses
-from quorate_broker.runtime.replicas import replica_removal
 from quorate_broker.runtime.replicas.leaders import LeaderClaim, Leaders
 from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.runtime.replicas.replica_removal import ReplicaRemoval
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.harnesses.replaying import HEADER
 
@@ -79,6 +80,8 @@ class Partition:
 class Node:
     """Broker 1 of three, which leads the metadata by default."""
 
+    removal: ReplicaRemoval
+
     def __init__(self) -> None:
         self.machine = ClusterStateMachine(Defaults(1, 3), lambda: TOPIC)
         self.leads, self.leader_id, self.caught_up = True, 1, True
@@ -91,6 +94,7 @@ class Node:
         self.others: dict[int, Node] = {}
         self.peer_updates: list[tuple[Any, ...]] = []
         self.now_ms = 0
+        self.calls = Calls(cast(Any, self))
         self.do(commands.FormCluster("c", THREE))
 
     @property
@@ -113,7 +117,7 @@ class Node:
             raise KafkaError(ErrorCode(reply.code), reply.message)
         return reply
 
-    async def command(self, command: commands.AnyCommand, peers: object) -> Any:
+    async def command(self, command: commands.AnyCommand, peers: object = None) -> Any:
         return self.do(command)
 
     # as peers
@@ -124,14 +128,16 @@ class Node:
     def incarnation(self, node_id: int) -> str | None:
         return self.connected.get(node_id)
 
-    async def request(self, node_id: int, method: str, body: bytes, timeout_ms: int) -> bytes:
+    async def request(
+        self, node_id: int, method: str, body: bytes, bulk: object = (), timeout_ms: int = 0
+    ) -> bytes:
         self.asked.append((node_id, method))
         if node_id not in self.others:
             raise PeerLost("it is not there")
         other = self.others[node_id].parts
         if method == joining.METHOD:
             return await joining.serve(other, body)
-        return replica_removal.serve(other, body)
+        return await self.others[node_id].calls.serve(method, body, memoryview(b""))
 
     def set_address(self, node_id: int, host: str, port: int) -> None:
         self.peer_updates.append((node_id, host, port))
@@ -209,13 +215,15 @@ def leaving_pair() -> tuple[Node, Node, Partition]:
     leader, gone = Node(), Node()
     gone.me = Peer(4, "disk-4")
     gone.others = {1: leader}
+    for node in leader, gone:
+        node.removal = ReplicaRemoval(node.me, cast(Any, node), node.leaders, node.calls)
     leader.partitions[TOPIC, 0] = Partition()
     gone.leaders.update_from_leader(LeaderClaim("g", 3, 1, (1,)))
     return leader, gone, Partition()
 
 
 def may_leave(node: Node, partition: Partition) -> bool:
-    return asyncio.run(replica_removal.may_leave(node.parts, cast(Any, partition)))
+    return asyncio.run(node.removal.may_leave(cast(Any, partition)))
 
 
 def test_a_replica_is_deleted_when_its_leader_has_removed_it_from_the_group() -> None:
@@ -411,7 +419,9 @@ def test_a_drain_names_what_was_lost_with_its_disk_once_nobody_leads_it() -> Non
 
 
 def lost_with(node: Node, node_id: int) -> list[int]:
-    status = asyncio.run(decommission_status.status(node.parts, node_id))
+    status = asyncio.run(
+        decommission_status.status(node.image, cast(Any, node), node.leaders, node_id)
+    )
     assert status is not None
     assert {one.partition for one in status.partitions} == {0, 1}
     return [one.partition for one in status.partitions if one.is_lost]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import types
 import uuid
 from collections.abc import AsyncIterator, Callable
 from typing import Any
@@ -172,9 +171,8 @@ def test_the_new_replica_that_has_least_determines_the_progress_of_a_move(
     group = group_name(topic_id, 0)
     leaders = Leaders()
     leaders.update_from_leader(LeaderClaim(group, 1, 1, (1,)))
-    parts: Any = types.SimpleNamespace(leaders=leaders)
     sizes = {(1, group): 100, (2, group): second, (3, group): third}
     one = reassignment_progress.measure_progress(
-        parts, Topic("t", topic_id, (info,), {}, False), info, sizes
+        leaders, Topic("t", topic_id, (info,), {}, False), info, sizes
     )
     assert (one.size_bytes, one.moved_bytes, one.before, one.after) == (100, moved, (1,), (2, 3))

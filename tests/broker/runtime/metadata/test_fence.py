@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 
+import msgspec
 import pytest
 
 from quorate_broker.core.metadata import commands
@@ -110,9 +111,13 @@ async def test_a_broker_that_lacks_a_change_hands_over_and_refuses_until_it_has_
         assert node._authorization.acls() is None
         with pytest.raises(AuthenticationUnavailable, match="has lacked a change"):
             HttpPorts(None, None, node.parts, node.context, None).find_authenticator()
-        for method in on_behalf.METHOD, forwarded_appends.METHOD:
+        produce = forwarded_appends.Produce("", 0, 1_000)
+        for name, request in (
+            ("kafka-request", on_behalf.RunRequest("", "", "", 0, 0, b"")),
+            ("produce", produce),
+        ):
             with pytest.raises(KafkaError, match="serves no clients"):
-                await other.context._parts.peers.request(cut, method, b"")
+                await other.parts.peers.request(cut, name, msgspec.msgpack.encode(request))
         await cluster.until(lambda: cut not in other.context.live_brokers)
         other._view.refresh()
         assert "broker_fenced" in {one.kind for one in other._view.overview().findings}

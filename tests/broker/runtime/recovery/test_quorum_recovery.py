@@ -15,7 +15,7 @@ from quorate_broker.core.metadata.records import FEATURE_LEVEL, Member
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.membership import formation
-from quorate_broker.runtime.recovery import quorum_recovery
+from quorate_broker.runtime.recovery.quorum_recovery import QuorumRecovery
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.harnesses.in_process_cluster import (
     End,
@@ -35,6 +35,12 @@ def parts_of(cluster: InProcessCluster, node_id: int) -> BrokerComponents:
     return parts
 
 
+def recovery_of(cluster: InProcessCluster, node_id: int) -> QuorumRecovery:
+    broker = cluster.nodes[node_id].broker
+    assert broker is not None
+    return broker.recovery.quorum
+
+
 async def lose(cluster: InProcessCluster, *lost: int) -> None:
     """Cut these brokers off, and wait until the others have noticed."""
     for one in lost:
@@ -50,7 +56,7 @@ async def recover(cluster: InProcessCluster, node_id: int, *lost: int, empty: st
     """Repeat the recovery step until it is complete, as the command line does."""
     begin_empty = [empty] if empty else []
     while True:
-        found = await quorum_recovery.recover(parts_of(cluster, node_id), lost, begin_empty)
+        found = await recovery_of(cluster, node_id).recover(lost, begin_empty)
         if not found.is_needed and not (empty and found.of(Recoverability.LOST)):
             return found
         await asyncio.sleep(0.05)
@@ -63,7 +69,7 @@ async def test_the_survivor_keeps_its_data_and_the_others_join_with_new_identiti
         await cluster.until(lambda: len(set(cluster.contents("t"))) == 1)
         await lose(cluster, 2, 3)
 
-        found = await quorum_recovery.survey_losses(parts_of(cluster, 1), (2, 3))
+        found = await recovery_of(cluster, 1).survey_losses((2, 3))
         assert not found.refusal
         assert found.disks == {1: DiskState.ALIVE, 2: DiskState.LOST, 3: DiskState.LOST}
         assert (found.metadata.recoverability, found.metadata.survivor) == (
@@ -103,7 +109,7 @@ async def test_of_two_survivors_the_more_complete_log_is_kept_and_the_other_brok
         await produce(cluster.replicas("t")[best], (b"k", b"not seen by one"))
         cluster.network.heal()
         await lose(cluster, *lost)
-        found = await quorum_recovery.survey_losses(parts_of(cluster, behind), lost)
+        found = await recovery_of(cluster, behind).survey_losses(lost)
         assert found.metadata.recoverability is Recoverability.INCOMPLETE
         await recover(cluster, behind, *lost)
         replicas = cluster.replicas("t")
@@ -135,17 +141,17 @@ async def test_interrupted_after_any_step_the_same_command_comes_to_the_same_end
         await cluster.until(lambda: len(set(cluster.contents("t"))) == 1)
         await lose(cluster, 1, 3)
         with monkeypatch.context() as patch:
-            patch.setattr(quorum_recovery, "_send_steps", interrupted(quorum_recovery._send_steps))
+            patch.setattr(QuorumRecovery, "_send_steps", interrupted(QuorumRecovery._send_steps))
             patch.setattr(
-                quorum_recovery,
+                QuorumRecovery,
                 "_retire_lost_disks",
-                interrupted(quorum_recovery._retire_lost_disks),
+                interrupted(QuorumRecovery._retire_lost_disks),
             )
             if steps < 3:
                 with pytest.raises(KafkaError, match="interrupted"):
-                    await quorum_recovery.recover(parts_of(cluster, 2), (1, 3), ())
+                    await recovery_of(cluster, 2).recover((1, 3), ())
             else:
-                await quorum_recovery.recover(parts_of(cluster, 2), (1, 3), ())
+                await recovery_of(cluster, 2).recover((1, 3), ())
         found = await recover(cluster, 2, 1, 3)
         assert {found.disks[i] for i in (1, 3)} == {DiskState.GIVEN_UP}
         assert await cluster.leader("t", [2]) == 2
@@ -157,7 +163,7 @@ async def test_a_broker_that_is_merely_down_has_to_be_named_and_one_that_lives_m
     async with cluster_with_topic(3) as cluster:
         await cluster.leader("t", EVERYONE)
         one = parts_of(cluster, 1)
-        whole = await quorum_recovery.recover(one, (), ())
+        whole = await recovery_of(cluster, 1).recover((), ())
         assert not whole.is_needed
         await lose(cluster, 2, 3)
         for lost, word in (
@@ -167,7 +173,7 @@ async def test_a_broker_that_is_merely_down_has_to_be_named_and_one_that_lives_m
             ((7,), "7"),
         ):
             with pytest.raises(KafkaError) as refused:
-                await quorum_recovery.recover(one, lost, ())
+                await recovery_of(cluster, 1).recover(lost, ())
             assert refused.value.code is ErrorCode.INVALID_REQUEST
             assert word in str(refused.value)
         assert not one.controller.image.retired
@@ -196,7 +202,7 @@ async def test_a_new_disk_that_the_leader_could_no_longer_admit_is_used_after_th
                 cluster.network.cut(one, other)
         controller = parts_of(cluster, left).controller
         join = commands.AdmitBroker(new, "new-disk", "host", 1, FEATURE_LEVEL, replace=True)
-        admission = asyncio.ensure_future(controller.command(join, parts_of(cluster, left).peers))
+        admission = asyncio.ensure_future(controller.command(join))
         await cluster.until(
             lambda: controller.replay_uncommitted().member(new) == Member(new, "new-disk")
         )
@@ -205,7 +211,7 @@ async def test_a_new_disk_that_the_leader_could_no_longer_admit_is_used_after_th
         cluster.network.cut(lost, left)
         await cluster.until(lambda: controller.leader_id == -1)
 
-        found = await quorum_recovery.survey_losses(parts_of(cluster, left), (lost,))
+        found = await recovery_of(cluster, left).survey_losses((lost,))
         assert found.disks[new] is DiskState.REPLACED
         assert not found.refusal
         found = await recover(cluster, left, lost)
@@ -220,7 +226,7 @@ async def test_while_a_majority_lives_nothing_is_given_up() -> None:
     async with cluster_with_topic(3) as cluster:
         await cluster.leader("t", EVERYONE)
         await lose(cluster, 3)
-        found = await quorum_recovery.recover(parts_of(cluster, 1), (3,), ())
+        found = await recovery_of(cluster, 1).recover((3,), ())
         assert not found.is_needed
         assert found.disks[3] is DiskState.LOST
         assert not parts_of(cluster, 1).controller.image.retired

@@ -10,7 +10,7 @@ from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.wire import batch, transaction_marker
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.admin.brokers import recovery
-from quorate_broker.runtime.recovery import damaged_logs, quorum_recovery
+from quorate_broker.runtime.recovery import damaged_logs
 from quorate_testkit.broker.harnesses.changing_disks import Site, run
 
 VALUES = [b"%d" % number * 600 for number in range(8)]
@@ -32,7 +32,7 @@ async def preview(site: Site) -> dict:
         return all(one.error or one.state.is_lost for one in site.replicas("t").values())
 
     await site.expect(is_down, "the damage is not noticed")
-    return recovery.findings(await quorum_recovery.survey_losses(site.broker().parts, ()))
+    return recovery.findings(await site.broker().recovery.quorum.survey_losses(()))
 
 
 async def expect_values(site: Site, values: list[bytes]) -> None:

@@ -7,7 +7,6 @@ import pytest
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.raft.quorum_recovery import era_of
-from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_testkit.broker.harnesses.changing_disks import Site, on_disks, run
 from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.waiting import holds
@@ -90,14 +89,14 @@ async def test_a_survivor_that_lacks_announced_records_waits_for_recover(site: S
     site.wipe(2)
     await site.start()
     await expect_no_leader(site)
-    found = await quorum_recovery.survey_losses(site.broker(3).parts, ())
+    found = await site.broker(3).recovery.quorum.survey_losses(())
     (partition,) = found.of(Recoverability.INCOMPLETE)
     assert partition.lost_records == 1
 
 
 async def expect_incomplete(site: Site) -> None:
     await expect_no_leader(site)
-    found = await quorum_recovery.survey_losses(site.broker(3).parts, ())
+    found = await site.broker(3).recovery.quorum.survey_losses(())
     assert len(found.of(Recoverability.INCOMPLETE)) == 1
 
 

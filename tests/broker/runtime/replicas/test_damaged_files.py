@@ -8,7 +8,6 @@ from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import read_whole
 from quorate_broker.core.metadata import commands, producer_ids
 from quorate_broker.core.metadata.conditions import Trouble
-from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.changing_disks import run
@@ -408,7 +407,7 @@ async def lose_metadata_log(site):
     site.disks[1].unlink(find_metadata_file(site.disks[1], ".log"))
     site.launch(1)
     await advance(5)
-    await quorum_recovery.recover(site.broker().parts, (), ())
+    await site.broker().recovery.quorum.recover((), ())
     await site.start()
 
 

@@ -12,7 +12,7 @@ from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
-from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
+from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.in_process_cluster import (

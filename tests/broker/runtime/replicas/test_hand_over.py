@@ -58,9 +58,7 @@ class Broker(list):
         ranking = Ranking(
             image, leaders, lambda one: one not in dead, lambda one: one not in unresolved
         )
-        peers = SimpleNamespace(me=SimpleNamespace(node_id=ME))
-        parts = SimpleNamespace(replica_manager=self, peers=peers, leaders=leaders, clock=self)
-        self.hand_over = HandOver(parts, ranking)
+        self.hand_over = HandOver(ME, self, ranking, self)
 
     def is_internal(self, partition):
         return partition.is_internal

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import uuid
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
@@ -71,13 +71,10 @@ class Node:
         self.partitions = {
             (topic_id, index): Partition(f"g-{index}") for index in range(partitions)
         }
-        parts = dataclasses.make_dataclass(
-            "BrokerComponents", ("controller", "peers", "replica_manager", "leaders", "settings")
-        )
-        self.balance = LeaderBalancer(
-            cast(Any, parts(self, self, self, self.leaders, self)),
-            Ranking(self.image, self.leaders, self.alive, self.is_resolvable),
-        )
+        self.current = self
+        ranking = Ranking(self.image, self.leaders, self.alive, self.is_resolvable)
+        node: Any = self
+        self.balance = LeaderBalancer(node, ranking, node, node, node)
         self.names = {1, 2}
         """Brokers whose names resolve."""
 

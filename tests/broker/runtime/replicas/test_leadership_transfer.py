@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorate_broker.core.raft.messages import Peer
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.runtime.replicas import leadership_transfer
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.shared import waiting
@@ -25,7 +26,8 @@ class Broker:
     def __init__(self, answers_ms=0, next_leader=OTHER):
         self.is_leader, self.state = True, SimpleNamespace(term=7, leader_id=ME)
         self.leaders, self.asked, self.ended_ms = Leaders(), [], 0
-        self.transfers = leadership_transfer.Transfers(self, self, self.leaders)
+        self.calls = Calls(self)
+        self.transfers = leadership_transfer.Transfers(ME, self, self.leaders, self.calls)
         self._answers_ms, self._next_leader = answers_ms, next_leader
 
     def by_group(self, group):
@@ -36,8 +38,9 @@ class Broker:
             raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no follower can take over now")
         self.is_leader, self.state = False, SimpleNamespace(term=8, leader_id=self._next_leader)
 
-    async def request(self, node_id, method, body, timeout_ms):
+    async def request(self, node_id, method, body, bulk, timeout_ms):
         self.asked.append((node_id, method, body))
+        return b""
 
     async def transfer(self):
         ticks = asyncio.create_task(waiting.every(0.1, self.leaders.changes.notify))
@@ -51,8 +54,8 @@ class Broker:
 def test_the_new_leader_is_notified_that_a_user_moved_the_leadership():
     virtual_time.run((broker := Broker()).transfer())
     ((target, method, body),) = broker.asked
-    assert (target, method) == (OTHER, leadership_transfer.MANUAL_TRANSFER)
-    asyncio.run((other := Broker()).transfers.serve(method, body))
+    assert (target, method) == (OTHER, leadership_transfer.MANUAL_TRANSFER.name)
+    asyncio.run((other := Broker()).calls.serve(method, body, memoryview(b"")))
     assert other.leaders.by_hand == {"group": 8}
 
 

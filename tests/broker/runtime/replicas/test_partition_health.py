@@ -17,7 +17,9 @@ def test_a_partition_is_leaderless_everywhere_after_two_of_its_three_disks_are_r
         site.wipe(*lost)
         await site.start()
         await site.expect(lambda: parts.leaders.get(group).leader_id == -1, "a leader is named")
-        health = HealthScan().measure(parts)
+        health = HealthScan(
+            parts.controller.image, parts.leaders, parts.peers, parts.clock, parts.dynamic_config
+        ).measure()
         assert "kafka/t/0" in set(health.leaderless).difference(health.under_replicated)
 
     run(5, test)

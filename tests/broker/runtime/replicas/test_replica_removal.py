@@ -8,25 +8,23 @@ leader could be elected any more.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import uuid
 from types import SimpleNamespace
-from typing import Any, cast
-
-import pytest
+from typing import Any
 
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.raft.messages import Peer
-from quorate_broker.runtime.replicas import replica_removal
-from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
+from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_broker.shared import waiting
 
 TOPIC = uuid.UUID(int=7)
 
 
-def test_a_replica_is_closed_before_its_removal_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_replica_is_closed_before_its_removal_waits() -> None:
     steps: list[str] = []
 
-    async def may_leave(parts: object, partition: object) -> bool:
+    async def may_leave(partition: object) -> bool:
         return True
 
     async def remove(topic_id: uuid.UUID, index: int) -> None:
@@ -39,21 +37,20 @@ def test_a_replica_is_closed_before_its_removal_waits(monkeypatch: pytest.Monkey
         image = SimpleNamespace(topics_by_id={TOPIC: SimpleNamespace(partitions=(info,))})
         replica_manager = SimpleNamespace(get=lambda *_: partition, remove=remove, names=str)
         replica_manager.changes = waiting.Changes()
-        parts = SimpleNamespace(
+        coordinators = SimpleNamespace(unhost=lambda *_: None)
+        parts: dict[str, Any] = {one.name: None for one in dataclasses.fields(ReplicaReconciler)}
+        parts.update(
             controller=SimpleNamespace(image=image),
-            peers=SimpleNamespace(me=Peer(1, "a")),
+            me=Peer(1, "a"),
             replica_manager=replica_manager,
-            disks=None,
+            removal=SimpleNamespace(may_leave=may_leave),
+            groups=coordinators,
+            transactions=coordinators,
             backups=SimpleNamespace(unrestored=set()),
         )
-        coordinators = SimpleNamespace(unhost=lambda *_: None)
-        context = SimpleNamespace(groups=coordinators, transactions=coordinators)
-        replicas = ReplicaReconciler(
-            cast(Any, parts), cast(Any, context), cast(Any, None), cast(Any, None)
-        )
+        replicas = ReplicaReconciler(**parts)
         replicas._open.add((TOPIC, 0))
         await replicas._remove_moved_replicas()
 
-    monkeypatch.setattr(replica_removal, "may_leave", may_leave)
     asyncio.run(run())
     assert steps == ["closed", "removal waits"]

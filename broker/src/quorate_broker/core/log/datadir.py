@@ -9,7 +9,7 @@
     taken-over                       present until the metadata records that the cluster is a copy
     location                         where a broker with an object store last used this directory
     raft/state.log                   terms and votes of all groups: `vote_journal`
-    raft/metadata                    a single broker's spare copy of the metadata: `metadata.spare`
+    raft/metadata                    a single broker's spare copy of the metadata: `recovery.spare`
     appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
     copied                           exists until a copied directory has all of its replicas again

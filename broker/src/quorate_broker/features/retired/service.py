@@ -3,7 +3,7 @@
 An item is deleted only if it still has the version that the administrator has seen, because names
 are used again. It also stays while one of its partitions has no leader, because it may then be the
 last copy, with which `recover` continues. The metadata's logs hold credentials, and are never read.
-Read next: `files`, and `runtime.replicas.retired_logs`, which finishes a deletion.
+Read next: `files`, and `runtime.recovery.retired_logs`, which finishes a deletion.
 """
 
 from __future__ import annotations

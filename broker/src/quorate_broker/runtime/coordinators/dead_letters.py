@@ -31,7 +31,13 @@ TOPIC_CONFIG = {
 class DeadLetters:
     """Implements `kafka.share.shared_partition.DeadLetters`."""
 
-    def __init__(self, parts: BrokerComponents, context: BrokerContext) -> None:
+    def __init__(
+        self,
+        parts: BrokerComponents,
+        context: BrokerContext,
+        appends: forwarded_appends.ForwardedAppends,
+    ) -> None:
+        self._appends = appends
         self._parts = parts
         self._context = context
         self.written = 0
@@ -55,7 +61,7 @@ class DeadLetters:
         index = failures.partition % len(topic.partitions)
         asked = forwarded_appends.Produce(str(topic.id), index, TIMEOUT_MS, is_own=True)
         count = batch.parse_header(built).count
-        await forwarded_appends.append_anywhere(self._parts, context, asked, built)
+        await self._appends.append_anywhere(asked, built)
         self.written += count
         return last
 

@@ -11,7 +11,7 @@ A deleted topic can be restored until it is purged. There are three reasons for 
 Only the first reason applies to tiered topics, because a purge also deletes their objects.
 
 A purge is a record in the cluster's metadata. When a broker applies that record, it deletes its
-files of the topic (`replicas.replica_reconciler`). No broker deletes the files without such a
+files of the topic (`maintenance.replica_reconciler`). No broker deletes the files without such a
 record, so a deleted topic can be restored either completely or not at all. Read next:
 `core.metadata.topics.deleted_topics`.
 """

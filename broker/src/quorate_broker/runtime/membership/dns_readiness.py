@@ -16,9 +16,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.environment import Resolves
 from quorate_broker.shared import waiting
+from quorate_broker.shared.clock import Clock
 
 CHECK_INTERVAL_S = 1.0
 UNKNOWN_MS = 300_000
@@ -32,11 +33,16 @@ class DnsReadiness:
     """Tracks whether the DNS names of the brokers resolve. `run` is the background task."""
 
     def __init__(
-        self, parts: BrokerComponents, finds: Resolves, has_java_clients: Callable[[], bool]
+        self,
+        image: Image,
+        peers: Peers,
+        clock: Clock,
+        finds: Resolves,
+        has_java_clients: Callable[[], bool],
     ) -> None:
-        self._controller = parts.controller
-        self._peers = parts.peers
-        self._clock = parts.clock
+        self._image = image
+        self._peers = peers
+        self._clock = clock
         self._resolves = finds
         self._has_java_clients = has_java_clients
         self._alive_since: dict[int, int] = {}
@@ -56,7 +62,7 @@ class DnsReadiness:
 
     def list_waiting(self) -> list[int]:
         """Return the other live brokers that clients cannot reach by name yet."""
-        others = sorted(self._controller.image.brokers.keys() - {self._peers.me.node_id})
+        others = sorted(self._image.brokers.keys() - {self._peers.me.node_id})
         return [one for one in others if self._peers.alive(one) and not self.is_resolvable(one)]
 
     def forget(self, node_id: int) -> None:
@@ -65,9 +71,7 @@ class DnsReadiness:
         self._alive_since.pop(node_id, None)
 
     async def run(self) -> None:
-        await waiting.every(
-            CHECK_INTERVAL_S, lambda: self.refresh(self._controller.image), at_once=True
-        )
+        await waiting.every(CHECK_INTERVAL_S, lambda: self.refresh(self._image), at_once=True)
 
     async def refresh(self, image: Image) -> None:
         """Look up each live broker's name, unless that name has already resolved."""

@@ -10,6 +10,7 @@ loses no entry. A list from the leader of an earlier term is ignored. Read next:
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TypeVar
 
 import msgspec
 
@@ -21,16 +22,11 @@ from quorate_broker.interfaces.admin.flanking.flanking_registry import (
     ProcessorReports,
     RegistryFullError,
 )
-from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-
-REGISTER = "flanking-register"
-REMOVE = "flanking-remove"
-REPORT_PROCESSORS = "processors-report"
-LIST_PROCESSORS = "processors-list"
-METHODS = (REGISTER, REMOVE, REPORT_PROCESSORS, LIST_PROCESSORS)
 
 
 class Deregistration(msgspec.Struct, frozen=True):
@@ -38,18 +34,29 @@ class Deregistration(msgspec.Struct, frozen=True):
     incarnation: str
 
 
+REGISTER = Method[FlankingNode, None]("flanking-register")
+REMOVE = Method[Deregistration, None]("flanking-remove")
+REPORT_PROCESSORS = Method[NodeReport, None]("processors-report")
+LIST_PROCESSORS = Method[None, ProcessorReports]("processors-list")
+
+Request = TypeVar("Request")
+Response = TypeVar("Response")
+
+
 class FlankingNodes:
     """A broker's list of flanking nodes; `changed` is called when the list changes."""
 
     def __init__(
         self,
+        node_id: int,
         controller: Controller,
-        peers: Peers,
+        calls: Calls,
         clock: Clock,
         changed: Callable[[], None],
     ) -> None:
         self._controller = controller
-        self._peers = peers
+        self._me = node_id
+        self._calls = calls
         self._clock = clock
         self._changed = changed
         self._registry = FlankingRegistry()
@@ -57,6 +64,10 @@ class FlankingNodes:
         self._received_term = -1
         self._was_leader = False
         self._leader_since_ms = 0
+        calls.handle(REGISTER, self._register)
+        calls.handle(REMOVE, self._remove)
+        calls.handle(REPORT_PROCESSORS, self._report)
+        calls.handle(LIST_PROCESSORS, lambda _: self._list_reports())
 
     @property
     def term(self) -> int:
@@ -105,46 +116,40 @@ class FlankingNodes:
         return leads
 
     async def register(self, node: FlankingNode) -> None:
-        if self._check_leadership():
-            self._register(node)
-        else:
-            await self._forward(REGISTER, msgspec.msgpack.encode(node))
+        await self._ask_leader(REGISTER, node)
 
     async def remove(self, node_id: int, incarnation: str) -> None:
-        if self._check_leadership():
-            self._remove(Deregistration(node_id, incarnation))
-        else:
-            await self._forward(
-                REMOVE, msgspec.msgpack.encode(Deregistration(node_id, incarnation))
-            )
+        await self._ask_leader(REMOVE, Deregistration(node_id, incarnation))
 
     async def report_processors(self, report: NodeReport) -> None:
-        await self._ask_leader(REPORT_PROCESSORS, msgspec.msgpack.encode(report))
+        await self._ask_leader(REPORT_PROCESSORS, report)
 
     async def processor_reports(self) -> ProcessorReports:
-        answer = await self._ask_leader(LIST_PROCESSORS, b"")
-        return msgspec.msgpack.decode(answer, type=ProcessorReports)
+        return await self._ask_leader(LIST_PROCESSORS, None)
 
-    async def _ask_leader(self, method: str, body: bytes) -> bytes:
-        send = self.serve if self._check_leadership() else self._forward
-        return await send(method, body)
+    async def _ask_leader(self, method: Method[Request, Response], request: Request) -> Response:
+        leads = self._check_leadership()
+        leader = self._me if leads else self._controller.leader_id
+        if not leads and leader in (-1, self._me):
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster has no leader")
+        try:
+            return await self._calls.ask(leader, method, request)
+        except NoResponse as error:
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, str(error)) from error
 
-    async def serve(self, method: str, body: bytes) -> bytes:
-        """Serve a request that another broker forwarded."""
+    # -- on the cluster leader
+
+    def _require_leadership(self) -> None:
         if not self._check_leadership():
             raise KafkaError(ErrorCode.NOT_CONTROLLER, None)
-        if method == LIST_PROCESSORS:
-            is_complete = self._clock.monotonic_ms() - self._leader_since_ms >= TIME_TO_LIVE_MS
-            return msgspec.msgpack.encode(ProcessorReports(self._registry.reports(), is_complete))
-        if method == REPORT_PROCESSORS:
-            self._report(msgspec.msgpack.decode(body, type=NodeReport))
-        elif method == REGISTER:
-            self._register(msgspec.msgpack.decode(body, type=FlankingNode))
-        else:
-            self._remove(msgspec.msgpack.decode(body, type=Deregistration))
-        return b""
+
+    def _list_reports(self) -> ProcessorReports:
+        self._require_leadership()
+        is_complete = self._clock.monotonic_ms() - self._leader_since_ms >= TIME_TO_LIVE_MS
+        return ProcessorReports(self._registry.reports(), is_complete)
 
     def _register(self, node: FlankingNode) -> None:
+        self._require_leadership()
         try:
             if self._registry.register(node, self._clock.monotonic_ms()):
                 self._changed()
@@ -152,20 +157,13 @@ class FlankingNodes:
             raise KafkaError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, str(error)) from error
 
     def _report(self, report: NodeReport) -> None:
+        self._require_leadership()
         try:
             self._registry.report(report)
         except RegistryFullError as error:
             raise KafkaError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, str(error)) from error
 
     def _remove(self, deregistration: Deregistration) -> None:
+        self._require_leadership()
         if self._registry.remove(deregistration.node_id, deregistration.incarnation):
             self._changed()
-
-    async def _forward(self, method: str, body: bytes) -> bytes:
-        leader = self._controller.leader_id
-        if leader in (-1, self._peers.me.node_id):
-            raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster has no leader")
-        try:
-            return await self._peers.request(leader, method, body)
-        except (PeerLost, TimeoutError) as error:
-            raise KafkaError(ErrorCode.NOT_CONTROLLER, str(error)) from error

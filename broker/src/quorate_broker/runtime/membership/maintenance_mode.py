@@ -12,22 +12,26 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate_broker.interfaces.admin.view import MaintenanceStatus
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP
 
 
-def status(parts: BrokerComponents, node_id: int) -> MaintenanceStatus:
+def status(
+    controller: Controller, leaders: Leaders, peers: Peers, node_id: int
+) -> MaintenanceStatus:
     """Return the progress of a broker in maintenance mode, as this broker sees it."""
     partitions = 0
     can_move = 0
     cannot_move = 0
-    for group, replicas in _replica_sets(parts):
+    for group, replicas in _replica_sets(controller):
         if node_id not in replicas:
             continue
         partitions += 1
-        lead = parts.leaders.get(group)
+        lead = leaders.get(group)
         if lead.leader_id == node_id and len(replicas) > 1:
-            if any(parts.peers.alive(one) for one in lead.isr if one != node_id):
+            if any(peers.alive(one) for one in lead.isr if one != node_id):
                 can_move += 1
             else:
                 cannot_move += 1
@@ -36,10 +40,10 @@ def status(parts: BrokerComponents, node_id: int) -> MaintenanceStatus:
     )
 
 
-def _replica_sets(parts: BrokerComponents) -> Iterator[tuple[str, tuple[int, ...]]]:
+def _replica_sets(controller: Controller) -> Iterator[tuple[str, tuple[int, ...]]]:
     """Yield the name of each Raft group, and the ids of the brokers that have its replicas."""
-    image = parts.controller.image
-    yield METADATA_GROUP, parts.controller.voter_ids
+    image = controller.image
+    yield METADATA_GROUP, controller.voter_ids
     for topic in image.topics.values():
         for info in topic.partitions:
             yield topic.groups[info.index], info.replicas

@@ -13,7 +13,7 @@ loss, because a new replica cannot vote until it has caught up.
 
 The cluster leader (Kafka's controller) reconciles the Raft group of the metadata log, whose voters
 `voters` chooses. It also removes a broker that is being decommissioned, once the balancer has moved
-its replicas away and it has lingered. Read next: `replicas.replica_reconciler`, which opens newly
+its replicas away and it has lingered. Read next: `replica_reconciler`, which opens newly
 assigned replicas.
 """
 

@@ -5,32 +5,55 @@ Read next: `proxy.consumers.forwarding`, which uses them.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
+from typing import Any
 
+from quorate_broker.core.metadata.image import Image
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.shared import config
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.tcp import listening
 
-METHOD = "proxy-address"
-NO_CONSUMERS = (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.NOT_CONTROLLER)
-"""The errors of a broker that is too old for consumer instances, or is still starting."""
+PROXY_ADDRESS = Method[None, str]("proxy-address")
 
 
-def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    settings = parts.settings
+class ProxyAddresses:
+    """Asks the brokers for the addresses of their HTTP Proxy, and answers for this one."""
+
+    def __init__(
+        self, image: Image, peers: Peers, calls: Calls, dynamic_config: DynamicConfig
+    ) -> None:
+        self._image = image
+        self._peers = peers
+        self._calls = calls
+        calls.handle(PROXY_ADDRESS, lambda _: _find_own(dynamic_config.current))
+
+    async def of_brokers(self) -> dict[int, str]:
+        """Return the addresses of the connected brokers, except for those that are still starting.
+        The address is empty without an answer."""
+        asked = [self._peers.me.node_id, *list_connected(self._image, self._peers)]
+        responses = await self._calls.ask_all(asked, PROXY_ADDRESS, None)
+        silent = [one for one, error in responses.failed.items() if not is_starting(error)]
+        return responses.received | dict.fromkeys(silent, "")
+
+
+def is_starting(error: Exception) -> bool:
+    """Whether a broker has refused a call because it is starting. It has no consumers yet."""
+    return isinstance(error, KafkaError) and error.code is ErrorCode.NOT_CONTROLLER
+
+
+def _find_own(settings: config.Settings) -> str:
     host = settings.proxy_host
     if listening.is_wildcard(host):
         host = settings.rpc_advertised.host
-    return str(config.Address(host, settings.proxy_port)).encode()
+    return str(config.Address(host, settings.proxy_port))
 
 
-def connected_brokers(parts: BrokerComponents) -> list[int]:
-    peers = parts.peers
-    others = parts.controller.image.brokers.keys() - {peers.me.node_id}
+def list_connected(image: Image, peers: Peers) -> list[int]:
+    others = image.brokers.keys() - {peers.me.node_id}
     return [node_id for node_id in sorted(others) if peers.incarnation(node_id) is not None]
 
 
@@ -48,18 +71,8 @@ def of_flanking(nodes: Iterable[FlankingNode], settings: config.Settings) -> dic
     return found
 
 
-async def of_brokers(parts: BrokerComponents) -> dict[int, str]:
-    """Ask the connected brokers for their addresses. The address is empty without an answer."""
-    found = {parts.peers.me.node_id: serve(parts, b"").decode()}
+NO_CONSUMERS = (ErrorCode.NOT_CONTROLLER,)
 
-    async def ask(node_id: int) -> None:
-        try:
-            found[node_id] = (await parts.peers.request(node_id, METHOD, b"")).decode()
-        except (PeerLost, TimeoutError):
-            found[node_id] = ""
-        except KafkaError as error:
-            if error.code not in NO_CONSUMERS:
-                found[node_id] = ""
 
-    await asyncio.gather(*map(ask, connected_brokers(parts)))
-    return found
+def connected_brokers(parts: Any) -> list[int]:
+    return list_connected(parts.controller.image, parts.peers)

@@ -13,12 +13,14 @@ Read next: `freshness`, which decides when.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
-from quorate_broker.core.metadata.conditions import Condition, Trouble
+from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.interfaces.net.clients.server import Server
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.metadata.freshness import MAX_LAG_MS, Freshness, Report
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.metadata.freshness import MAX_LAG_MS, Freshness
+from quorate_broker.runtime.replicas.leaders import Leaders, Report
+from quorate_broker.shared.config import DynamicConfig
 
 log = logging.getLogger("quorate_broker.node.metadata.fence")
 
@@ -27,23 +29,33 @@ ISOLATED = "it has heard of no cluster leader for longer than broker.isolation.t
 
 
 class Fence:
-    """Call `tick` several times a second. `servers` returns the open Kafka listeners."""
+    """Call `tick` several times a second."""
 
-    def __init__(self, parts: BrokerComponents, servers: Callable[[], Iterable[Server]]) -> None:
-        self._parts = parts
-        self._servers = servers
-        self._freshness = Freshness(parts.clock.monotonic_ms())
+    def __init__(
+        self,
+        controller: Controller,
+        leaders: Leaders,
+        conditions: Conditions,
+        dynamic_config: DynamicConfig,
+        now_ms: int,
+    ) -> None:
+        self._controller = controller
+        self._leaders = leaders
+        self._conditions = conditions
+        self._dynamic_config = dynamic_config
+        self._freshness = Freshness(now_ms)
 
-    def tick(self, now_ms: int) -> None:
+    def tick(self, now_ms: int, servers: Iterable[Server]) -> None:
+        """`servers` are the open Kafka listeners."""
         self._review(now_ms)
-        if (reason := self._find_reason()) != self._parts.controller.refusal:
+        if (reason := self._find_reason()) != self._controller.refusal:
             self._change(reason)
-        for server in self._servers():
+        for server in servers:
             server.refuse(reason)
 
     def _review(self, now_ms: int) -> None:
-        controller = self._parts.controller
-        leaders = self._parts.leaders
+        controller = self._controller
+        leaders = self._leaders
         partition = controller.partition
         term = partition.log.term_at(partition.state.commit_index) or 0
         own = Report(term, controller.applied_offset)
@@ -54,23 +66,22 @@ class Fence:
     def _find_reason(self) -> str:
         if self._freshness.is_outdated:
             return OUTDATED
-        timeout_ms = self._parts.settings.broker_isolation_timeout_ms
+        timeout_ms = self._dynamic_config.current.broker_isolation_timeout_ms
         is_isolated = timeout_ms and self._freshness.unheard_ms >= max(timeout_ms, MAX_LAG_MS)
         return ISOLATED if is_isolated else ""
 
     def _change(self, reason: str) -> None:
-        parts = self._parts
-        me = self._parts.peers.me.node_id
-        parts.controller.refusal = reason
+        me = self._dynamic_config.current.node_id
+        self._controller.refusal = reason
         if reason:
             log.warning(
                 "This broker refuses clients, because %s. Check its disk, and the network between "
                 "the brokers",
                 reason,
             )
-            parts.leaders.fenced.add(me)
-            parts.conditions.report(Condition(Trouble.BROKER_FENCED, reason))
+            self._leaders.fenced.add(me)
+            self._conditions.report(Condition(Trouble.BROKER_FENCED, reason))
         else:
             log.info("This broker has the cluster's metadata, and serves clients again")
-            parts.leaders.fenced.discard(me)
-            parts.conditions.clear(Trouble.BROKER_FENCED)
+            self._leaders.fenced.discard(me)
+            self._conditions.clear(Trouble.BROKER_FENCED)

@@ -14,7 +14,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
-from typing import NamedTuple
+
+from quorate_broker.runtime.replicas.leaders import Report
 
 MAX_LAG_MS = 10_000
 CAUGHT_UP_MS = 2_000
@@ -26,18 +27,6 @@ REPORT_MS = 1_500
 """How long a report counts. A broker sends one every 500 ms."""
 MAX_STEP_MS = 1_000
 """A longer time between two reviews was a pause of this broker, in which it served nobody."""
-
-
-class Report(NamedTuple):
-    """The term of the last committed entry, and the offset after the last applied record."""
-
-    term: int
-    offset: int
-    hops: int = 0
-
-    def is_ahead_of(self, other: Report) -> bool:
-        """A later term has all that is left of earlier ones, although `recover` may drop some."""
-        return self.offset > other.offset and self.term >= other.term
 
 
 class Freshness:

@@ -18,14 +18,13 @@ from quorate_broker.core.log import retired
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.recovery import intact_batches
 from quorate_broker.core.log.recovery.intact_batches import Bookmark
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
 from quorate_broker.runtime.recovery.damaged_logs import SURVEY_BYTES, Plan
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.replicas.borrowing")
-
-METHOD = "recovery-read"
-TIMEOUT_MS = 10_000
 
 
 class Request(msgspec.Struct, frozen=True):
@@ -45,18 +44,65 @@ class Response(msgspec.Struct, frozen=True):
     """The end of that run, from where the next request can go on."""
 
 
-async def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    """Reads intact batches from a replica of this broker, or from a log in retired/."""
-    request = msgspec.msgpack.decode(body, type=Request)
-    if (partition := parts.replica_manager.by_group(request.group)) is None:
-        return msgspec.msgpack.encode(Response(has_log=False))
-    own = partition.log
-    read = functools.partial(_read, own.disk, parts.settings.data_dir, own.path, request)
-    try:
-        return msgspec.msgpack.encode(await parts.disks.call(read))
-    except OSError as error:
-        log.warning("%s: a log cannot lend its records: %s", partition.name, error)
-        return msgspec.msgpack.encode(Response(has_log=request.log_number == 0))
+READ = Method[Request, Response]("recovery-read", timeout_ms=10_000)
+
+
+class Borrowing:
+    """Borrows batches from any broker, and lends those of the data directory `root`."""
+
+    def __init__(
+        self, root: str, replica_manager: ReplicaManager, disks: Disks, calls: Calls
+    ) -> None:
+        self._root = root
+        self._replica_manager = replica_manager
+        self._disks = disks
+        self._calls = calls
+        calls.handle(READ, self._lend)
+
+    async def borrow(self, plan: Plan, node_id: int) -> bool:
+        """Returns whether this broker's logs had anything new, so that the plan is out of date.
+        Raises NoResponse or OSError."""
+        size = 0
+        for number in itertools.count():
+            bookmark = None
+            for hole in plan.salvage.holes:
+                offset = hole.start
+                while offset < hole.stop and size < SURVEY_BYTES:
+                    request = Request(plan.group, number, offset, hole.stop, bookmark)
+                    response = await self._ask(node_id, request)
+                    if not response.has_log:
+                        return size > 0
+                    if (end := response.bookmark) is None or end.offset <= offset:
+                        break
+                    bookmark = end
+                    offset = end.offset
+                    if await self._disks.call(
+                        functools.partial(plan.salvage.borrow, response.batches)
+                    ):
+                        size += len(response.batches)
+            if size or not plan.salvage.holes:
+                break
+        return size > 0
+
+    async def _ask(self, node_id: int, request: Request) -> Response:
+        try:
+            return await self._calls.ask(node_id, READ, request)
+        except KafkaError as error:
+            if error.code is not ErrorCode.NOT_CONTROLLER:
+                raise
+            return Response(has_log=False)  # the broker has no data yet
+
+    async def _lend(self, request: Request) -> Response:
+        """Reads intact batches from a replica of this broker, or from a log in retired/."""
+        if (partition := self._replica_manager.by_group(request.group)) is None:
+            return Response(has_log=False)
+        own = partition.log
+        read = functools.partial(_read, own.disk, self._root, own.path, request)
+        try:
+            return await self._disks.call(read)
+        except OSError as error:
+            log.warning("%s: a log cannot lend its records: %s", partition.name, error)
+            return Response(has_log=request.log_number == 0)
 
 
 def _read(disk: Disk, root: str, own_path: str, request: Request) -> Response:
@@ -67,41 +113,3 @@ def _read(disk: Disk, root: str, own_path: str, request: Request) -> Response:
     offsets = range(request.first_offset, request.end_offset)
     found = intact_batches.read_run(disk, paths[request.log_number], offsets, request.bookmark)
     return Response(True) if found is None else Response(True, *found)
-
-
-async def borrow(parts: BrokerComponents, plan: Plan, node_id: int) -> bool:
-    """Returns whether this broker's logs had anything new, so that the plan is out of date. Raises
-    PeerLost, TimeoutError or OSError."""
-    size = 0
-    for number in itertools.count():
-        bookmark = None
-        for hole in plan.salvage.holes:
-            offset = hole.start
-            while offset < hole.stop and size < SURVEY_BYTES:
-                request = Request(plan.group, number, offset, hole.stop, bookmark)
-                response = await _request(parts, node_id, request)
-                if not response.has_log:
-                    return size > 0
-                if (end := response.bookmark) is None or end.offset <= offset:
-                    break
-                bookmark = end
-                offset = end.offset
-                if await parts.disks.call(functools.partial(plan.salvage.borrow, response.batches)):
-                    size += len(response.batches)
-        if size or not plan.salvage.holes:
-            break
-    return size > 0
-
-
-async def _request(parts: BrokerComponents, node_id: int, request: Request) -> Response:
-    body = msgspec.msgpack.encode(request)
-    try:
-        if node_id == parts.peers.me.node_id:
-            answer = await serve(parts, body)
-        else:
-            answer = await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-    except KafkaError as error:
-        if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.NOT_CONTROLLER):
-            raise
-        return Response(has_log=False)  # the broker is older, or has no data yet
-    return msgspec.msgpack.decode(answer, type=Response)

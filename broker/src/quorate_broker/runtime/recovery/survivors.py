@@ -18,54 +18,57 @@ import asyncio
 import logging
 import uuid
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 
-import msgspec
-
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Image, PartitionInfo, Topic
 from quorate_broker.core.metadata.membership import recoveries
 from quorate_broker.core.metadata.membership.quorum_loss import Extent
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
 from quorate_broker.runtime.events.event_log import Kind
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas import group_names
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import pacing
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.replicas.survivors")
 
-METHOD = "announced-offsets"
-TIMEOUT_MS = 5_000
+ANNOUNCED_OFFSETS = Method[list[str], dict[str, Extent]]("announced-offsets", timeout_ms=5_000)
+"""Returns what the leaders of the requested groups have last announced."""
 INTERVAL_S = 1.0
 """The pause between two looks at the partitions that still list a retired disk."""
 
 _Key = tuple[uuid.UUID, int]
 
 
-async def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    """Reports what the leaders of the requested groups have last announced."""
-    groups = msgspec.msgpack.decode(body, type=list[str])
-    known = parts.leaders.extents
-    return msgspec.msgpack.encode({group: known[group] for group in groups if group in known})
-
-
+@dataclass(eq=False, kw_only=True)
 class Survivors:
     """`run` is the background task. It sleeps until a disk is retired."""
 
-    def __init__(self, parts: BrokerComponents, is_serving: Callable[[], bool]) -> None:
-        """`is_serving` returns whether the cluster has accepted this broker's data directory as its
-        newest one. Until then, the logs of an old snapshot look intact."""
-        self._parts = parts
-        self._is_serving = is_serving
-        self._me = Member(parts.peers.me.node_id, parts.peers.me.incarnation)
+    controller: Controller
+    replica_manager: ReplicaManager
+    leaders: Leaders
+    peers: Peers
+    calls: Calls
+    dynamic_config: DynamicConfig
+    is_serving: Callable[[], bool]
+    """Whether the cluster has accepted this broker's data directory as its newest one. Until then,
+    the logs of an old snapshot look intact."""
+
+    def __post_init__(self) -> None:
+        self.calls.handle(ANNOUNCED_OFFSETS, self._list_announced)
+        self._me = Member(self.peers.me.node_id, self.peers.me.incarnation)
         self._retired_count = 0
         self._waiting: list[_Key] = []
         self._reported: set[str] = set()
 
     async def run(self) -> None:
-        controller = self._parts.controller
+        controller = self.controller
         while True:
             await controller.changes.until(self._has_work)
             image = controller.image
@@ -77,15 +80,14 @@ class Survivors:
             self._waiting = [key async for key in waiting if self._is_waiting(image, key)]
             try:
                 await self._continue(await self._list_survivors(image))
-            except (PeerLost, TimeoutError, KafkaError) as error:
+            except (NoResponse, KafkaError) as error:
                 log.info("A broker has not reported the offsets that it knows, retrying: %s", error)
             await asyncio.sleep(INTERVAL_S)
 
     def _has_work(self) -> bool:
-        controller = self._parts.controller
+        controller = self.controller
         is_due = bool(self._waiting) or len(controller.image.retired) != self._retired_count
-        has_level = controller.image.feature_level >= records.RECORDED_RECOVERIES
-        return is_due and has_level and controller.caught_up and self._is_serving()
+        return is_due and controller.caught_up and self.is_serving()
 
     def _is_waiting(self, image: Image, key: _Key) -> bool:
         """Whether the partition may still list a retired disk. A deleted topic may be restored."""
@@ -95,60 +97,56 @@ class Survivors:
         return _has_retired_holder(image, topic.partitions[key[1]], self._me)
 
     async def _list_survivors(self, image: Image) -> list[Partition]:
-        manager = self._parts.replica_manager
+        manager = self.replica_manager
         local = [manager.peek(*key) async for key in pacing.paced(self._waiting)]
         return [one for one in local if one and one.state.is_sole_survivor(image.retired)]
 
     async def _continue(self, survivors: Sequence[Partition]) -> None:
         if not survivors:
             return
-        parts = self._parts
         answers = await self._ask_members([partition.group for partition in survivors])
         async for partition in pacing.paced(survivors):
             group = partition.group
-            found = group_names.find_partition(parts.controller.image, group)
+            found = group_names.find_partition(self.controller.image, group)
             if partition.is_stopped or found is None:
                 continue
             partition.refresh()
             extents = (answer[group] for answer in answers if group in answer)
             if self._may_lack_records(partition, *found, extents):
                 self._report_loss(partition)
-            elif partition.continue_alone(parts.controller.image.retired):
+            elif partition.continue_alone(self.controller.image.retired):
                 what = (
                     "the other replica's disk was replaced; continuing with all committed records"
                 )
-                parts.replica_manager.event_log.report(Kind.SURVIVED, group, what)
+                self.replica_manager.event_log.report(Kind.SURVIVED, group, what)
 
     def _may_lack_records(
         self, partition: Partition, topic: Topic, info: PartitionInfo, extents: Iterable[Extent]
     ) -> bool:
-        parts = self._parts
         if recoveries.has_missed(topic.recoveries.get(info.index), partition.log.last_term):
             return True
-        has_caching = topic.effective_config(parts.settings).write_caching
-        if has_caching and partition.group not in parts.leaders.extents:
+        has_caching = topic.effective_config(self.dynamic_config.current).write_caching
+        if has_caching and partition.group not in self.leaders.extents:
             return True
         return any(one.exceeds(partition.state.term, partition.log.next_offset) for one in extents)
 
     async def _ask_members(self, groups: list[str]) -> list[dict[str, Extent]]:
-        parts = self._parts
-        answers = [parts.leaders.extents]
-        body = msgspec.msgpack.encode(groups)
-        for member in parts.controller.members:
-            if member == self._me or not parts.peers.alive(member.node_id):
+        answers = [self.leaders.extents]
+        for member in self.controller.members:
+            if member == self._me or not self.peers.alive(member.node_id):
                 continue
-            if parts.peers.incarnation(member.node_id) != member.incarnation:
+            if self.peers.incarnation(member.node_id) != member.incarnation:
                 continue
             try:
-                answer = await parts.peers.request(
-                    member.node_id, METHOD, body, timeout_ms=TIMEOUT_MS
-                )
+                answers.append(await self.calls.ask(member.node_id, ANNOUNCED_OFFSETS, groups))
             except KafkaError as error:
-                if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.NOT_CONTROLLER):
+                if error.code is not ErrorCode.NOT_CONTROLLER:  # else the broker has just started
                     raise
-                continue  # the broker is older, or has just started
-            answers.append(msgspec.msgpack.decode(answer, type=dict[str, Extent]))
         return answers
+
+    def _list_announced(self, groups: list[str]) -> dict[str, Extent]:
+        known = self.leaders.extents
+        return {group: known[group] for group in groups if group in known}
 
     def _report_loss(self, partition: Partition) -> None:
         if partition.group not in self._reported:

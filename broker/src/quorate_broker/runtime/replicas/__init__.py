@@ -1,5 +1,5 @@
-"""Opens, recovers and removes the replicas of this broker, and tracks and transfers leadership.
+"""Owns the open replicas of this broker, and tracks and transfers their leadership.
 
-Read `replica_manager` first, then `replica_reconciler`, which compares the open replicas with the
-metadata. `fitness` ranks the brokers that a leadership may be transferred to.
+Read `replica_manager` first. `maintenance.replica_reconciler` decides which replicas it opens, and
+`fitness` ranks the brokers that a leadership may be transferred to.
 """

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import uuid
-from dataclasses import dataclass
+from collections.abc import Callable
+from typing import Any
 
 import msgspec
 
@@ -18,12 +19,9 @@ from quorate_broker.core.security.principal import (
 from quorate_broker.core.wire.schema import Buffer
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.kafka.context import Call
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-
-METHOD = "produce"
 
 
 class Sender(msgspec.Struct, frozen=True, array_like=True):
@@ -51,12 +49,12 @@ class Produce(msgspec.Struct, frozen=True):
     index: int
     timeout_ms: int
     sender: Sender | None = None
-    """The client, whose write permission is checked again. It is None for a broker's own records,
-    and from older brokers."""
+    """The client, whose write permission is checked again. It is None for a broker's own
+    records."""
     is_own: bool = False
     """Whether these are a broker's own records, which need not fit the topic's schemas."""
     takes_positions: bool = False
-    """Whether the sender understands `Produced.refused`."""
+    """Whether the sender wants `Produced.refused` in place of an error without positions."""
 
 
 class Produced(msgspec.Struct, frozen=True):
@@ -65,17 +63,54 @@ class Produced(msgspec.Struct, frozen=True):
     """The message and the records of an INVALID_RECORD. The batch is then not stored."""
 
 
-async def serve(context: BrokerContext, body: bytes, batch: memoryview) -> bytes:
-    """Append a batch for another broker. Raises KafkaError."""
-    asked = msgspec.msgpack.decode(body, type=Produce)
-    _check_sender(context, asked)
-    try:
-        produced = Produced(await append_here(context, asked, batch))
-    except RejectedRecords as error:
-        if not asked.takes_positions or error.code is not ErrorCode.INVALID_RECORD:
-            raise
-        produced = Produced(-1, (error.message or "", error.records))
-    return msgspec.msgpack.encode(produced)
+PRODUCE = Method[Produce, Produced]("produce")
+
+
+class ForwardedAppends:
+    """Appends batches regardless of which broker leads the partition, and serves the batches that
+    other brokers forward. `refuse_if_fenced` raises KafkaError while no client may be served."""
+
+    def __init__(
+        self, context: BrokerContext, calls: Calls, refuse_if_fenced: Callable[[], None]
+    ) -> None:
+        self._context = context
+        self._calls = calls
+        self._refuse_if_fenced = refuse_if_fenced
+        calls.handle_with_bulk(PRODUCE, self._serve)
+
+    async def append(
+        self, client: Client, topic_id: uuid.UUID, index: int, batch: Buffer, timeout_ms: int
+    ) -> int:
+        """Append a batch of a client of the HTTP Proxy, and return its base offset."""
+        asked = Produce(str(topic_id), index, timeout_ms, Sender.of(client), takes_positions=True)
+        return await self.append_anywhere(asked, batch)
+
+    async def append_anywhere(self, asked: Produce, batch: Buffer) -> int:
+        """Append a batch here if this broker is the leader, otherwise forward it to the leader."""
+        leader = self._context.leader(uuid.UUID(asked.topic_id), asked.index).leader_id
+        if leader == self._context.me:  # the caller has authorized the client already
+            return await append_here(self._context, asked, batch)
+        if leader == -1:
+            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, None)
+        try:
+            produced = await self._calls.ask(
+                leader, PRODUCE, asked, bulk=(batch,), timeout_ms=asked.timeout_ms
+            )
+        except NoResponse as error:
+            raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
+        if produced.refused is not None:
+            raise RejectedRecords(ErrorCode.INVALID_RECORD, *produced.refused)
+        return produced.base_offset
+
+    async def _serve(self, asked: Produce, batch: memoryview) -> Produced:
+        self._refuse_if_fenced()
+        _check_sender(self._context, asked)
+        try:
+            return Produced(await append_here(self._context, asked, batch))
+        except RejectedRecords as error:
+            if not asked.takes_positions or error.code is not ErrorCode.INVALID_RECORD:
+                raise
+            return Produced(-1, (error.message or "", error.records))
 
 
 def _check_sender(context: BrokerContext, asked: Produce) -> None:
@@ -104,38 +139,5 @@ async def append_here(context: BrokerContext, asked: Produce, batch: Buffer) -> 
     return appended.base_offset
 
 
-@dataclass(frozen=True, slots=True)
-class ProxyAppends:
-    """Appends the records of HTTP Proxy clients, regardless of which broker leads the partition."""
-
-    parts: BrokerComponents
-    context: BrokerContext
-
-    async def append(
-        self, client: Client, topic_id: uuid.UUID, index: int, batch: Buffer, timeout_ms: int
-    ) -> int:
-        asked = Produce(str(topic_id), index, timeout_ms, Sender.of(client), takes_positions=True)
-        return await append_anywhere(self.parts, self.context, asked, batch)
-
-
-async def append_anywhere(
-    parts: BrokerComponents, context: BrokerContext, asked: Produce, batch: Buffer
-) -> int:
-    """Append a batch locally if this broker is the leader, otherwise forward it to the leader."""
-    group = group_name(uuid.UUID(asked.topic_id), asked.index)
-    leader = parts.leaders.get(group).leader_id
-    if leader == parts.settings.node_id:
-        return await append_here(context, asked, batch)
-    if leader == -1:
-        raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, None)
-    body = msgspec.msgpack.encode(asked)
-    try:
-        answer = await parts.peers.request(
-            leader, METHOD, body, (batch,), timeout_ms=asked.timeout_ms
-        )
-    except (PeerLost, TimeoutError) as error:
-        raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
-    produced = msgspec.msgpack.decode(answer, type=Produced)
-    if produced.refused is not None:
-        raise RejectedRecords(ErrorCode.INVALID_RECORD, *produced.refused)
-    return produced.base_offset
+def ProxyAppends(parts: object, context: Any) -> Any:
+    return context.forwarded_appends

@@ -11,10 +11,11 @@ import logging
 
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.quorum import majority
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.fitness import Fitness, Ranking
 from quorate_broker.runtime.replicas.leadership_transfer import try_transfer
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import waiting
+from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.restart_limits import RESTARTS
 
 log = logging.getLogger("quorate_broker.node.replicas.leadership_transfer")
@@ -26,10 +27,14 @@ CHECK_INTERVAL_S = 0.5
 class HandOver:
     """Queues the transfers. `run` is the background task, and `finish` precedes the shutdown."""
 
-    def __init__(self, parts: BrokerComponents, ranking: Ranking) -> None:
-        self._parts = parts
+    def __init__(
+        self, node_id: int, replica_manager: ReplicaManager, ranking: Ranking, clock: Clock
+    ) -> None:
+        self._me = node_id
+        self._replica_manager = replica_manager
         self._ranking = ranking
-        self._me = parts.peers.me.node_id
+        self._leaders = ranking.leaders
+        self._clock = clock
         self._attempts: dict[str, tuple[int, int]] = {}
         """For each group of the current hand-over: the time and the target of its last transfer."""
         self._begun_ms = 0
@@ -39,16 +44,16 @@ class HandOver:
         await waiting.every(CHECK_INTERVAL_S, self._run_round)
 
     def _run_round(self) -> None:
-        if self._me not in self._parts.leaders.stopping:  # `finish` takes over
+        if self._me not in self._leaders.stopping:  # `finish` takes over
             self.review()
 
     def review(self) -> None:
         """Queue transfers if this broker should not lead, unless the previous ones still wait."""
-        scheduler = self._parts.replica_manager.scheduler
+        scheduler = self._replica_manager.scheduler
         if self._ranking.of_broker(self._me) < Fitness.IN_MAINTENANCE:
             self._attempts.clear()
         elif not scheduler.transfers:
-            for partition in filter(self._is_due, self._parts.replica_manager):
+            for partition in filter(self._is_due, self._replica_manager):
                 scheduler.enqueue(scheduler.transfers, partition, self._start)
 
     async def finish(self, timeout_ms: int) -> int:
@@ -60,7 +65,7 @@ class HandOver:
         Returns the time for the clients to follow: a millisecond for each leadership, or 0 after
         giving up.
         """
-        clock = self._parts.clock
+        clock = self._clock
         self._attempts.clear()
         began_ms = self._begun_ms = now_ms = clock.monotonic_ms()
         last_ms = began_ms + RESTARTS.max_hand_over_ms
@@ -68,7 +73,7 @@ class HandOver:
             if self._has_ended():
                 return min(len(self._attempts), RESTARTS.max_follow_ms)
             self.review()
-            await self._parts.leaders.changes.until(self._has_next_step, left_ms / 1000)
+            await self._leaders.changes.until(self._has_next_step, left_ms / 1000)
             now_ms = clock.monotonic_ms()
         log.warning(
             "The hand-over of leaderships did not finish in %d s: the other replicas will elect the"
@@ -78,16 +83,16 @@ class HandOver:
         return 0
 
     def _has_ended(self) -> bool:
-        manager = self._parts.replica_manager
+        manager = self._replica_manager
         return not manager.scheduler.transfers and not any(map(self._is_pending, manager))
 
     def _has_next_step(self) -> bool:
-        manager = self._parts.replica_manager
+        manager = self._replica_manager
         is_idle = not manager.scheduler.transfers
         return is_idle and (self._has_ended() or any(map(self._is_due, manager)))
 
     def _is_due(self, partition: Partition) -> bool:
-        retry_ms = self._parts.clock.monotonic_ms() - RESTARTS.transfer_retry_ms
+        retry_ms = self._clock.monotonic_ms() - RESTARTS.transfer_retry_ms
         asked_ms, _ = self._attempts.get(partition.group, (retry_ms, -1))
         return asked_ms <= retry_ms and bool(self._list_successors(partition))
 
@@ -96,7 +101,7 @@ class HandOver:
 
         The target of the previous attempt is the last choice.
         """
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self._clock.monotonic_ms()
         previous = self._attempts.get(partition.group)
         successors = self._list_successors(partition, len(self._attempts) + 1)
         if previous is None:
@@ -110,7 +115,7 @@ class HandOver:
         if not partition.is_leader or self._may_keep(partition):
             return []
         successors = self._ranking.list_successors(partition.state, self._me, turn)
-        is_hung = self._me in self._parts.leaders.hung
+        is_hung = self._me in self._leaders.hung
         if is_hung and len(successors) < majority(len(partition.state.members.voters)):
             return []  # the election needs this broker's vote, but a hung disk cannot store it
         return successors
@@ -121,7 +126,7 @@ class HandOver:
             return False
         fitness = self._ranking.of_broker(self._me)
         if fitness is Fitness.LOW_DISK_SPACE:
-            return self._parts.replica_manager.is_internal(partition)
+            return self._replica_manager.is_internal(partition)
         return fitness < Fitness.IN_MAINTENANCE
 
     def _is_pending(self, partition: Partition) -> bool:
@@ -129,7 +134,7 @@ class HandOver:
         if partition.is_leader:
             return bool(self._list_successors(partition))
         group = partition.group
-        return group in self._attempts and self._parts.leaders.get(group).leader_id in (
+        return group in self._attempts and self._leaders.get(group).leader_id in (
             -1,
             self._me,
         )

@@ -20,10 +20,13 @@ from collections import Counter
 from quorate_broker.core.metadata.image import Image, PartitionInfo
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.replicas.fitness import Fitness, Ranking
 from quorate_broker.runtime.replicas.leadership_transfer import try_transfer
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import pacing, waiting
+from quorate_broker.shared.clock import Clock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.restart_limits import RESTARTS
 
 CHECK_INTERVAL_S = 1.0
@@ -36,9 +39,20 @@ class LeaderBalancer:
     """Transfers this broker's leaderships to the preferred leaders. `run` is the background
     task."""
 
-    def __init__(self, parts: BrokerComponents, ranking: Ranking) -> None:
-        self._parts = parts
+    def __init__(
+        self,
+        replica_manager: ReplicaManager,
+        ranking: Ranking,
+        peers: Peers,
+        clock: Clock,
+        dynamic_config: DynamicConfig,
+    ) -> None:
+        self._replica_manager = replica_manager
         self._ranking = ranking
+        self._leaders = ranking.leaders
+        self._peers = peers
+        self._clock = clock
+        self._dynamic_config = dynamic_config
         self._alive_since: dict[int, int] = {}
         self._led_since: dict[str, tuple[int, int]] = {}
         """For each group that this broker leads: the term, and the time when this broker became
@@ -52,27 +66,27 @@ class LeaderBalancer:
         await waiting.every(CHECK_INTERVAL_S, self._run_round)
 
     async def _run_round(self) -> None:
-        if self._parts.settings.auto_leader_rebalance_enable:
-            await pacing.finish(self.rebalance(self._parts.clock.monotonic_ms()))
+        if self._dynamic_config.current.auto_leader_rebalance_enable:
+            await pacing.finish(self.rebalance(self._clock.monotonic_ms()))
 
     def rebalance(self, now_ms: int) -> pacing.Steps[int]:
         """Queue transfers to preferred leaders, and return how many were queued."""
-        image = self._parts.controller.image
+        image = self._ranking.image
         self._track_alive(image, now_ms)
-        scheduler = self._parts.replica_manager.scheduler
+        scheduler = self._replica_manager.scheduler
         is_busy = scheduler.balancing or scheduler.catch_ups or scheduler.election_gate.is_closed
         if len(self._alive_since) < 2 or is_busy:
             return 0
-        versions = image.version, self._parts.leaders.version
+        versions = image.version, self._leaders.version
         if versions == self._balanced_at and not self._asked_ms:
             return 0
         self._balanced_at = versions
         begun = 0
-        me = self._parts.peers.me.node_id
+        me = self._peers.me.node_id
         led: dict[str, tuple[int, int]] = {}
         for topic, info in image.list_partitions():
             yield
-            partition = self._parts.replica_manager.peek(topic.id, info.index)
+            partition = self._replica_manager.peek(topic.id, info.index)
             if partition is None or not partition.is_leader:
                 continue
             group = partition.group
@@ -100,19 +114,19 @@ class LeaderBalancer:
         If another broker stopped now, it would have to hand over those leaderships as well as its
         own. The operator therefore waits until this list is empty.
         """
-        image = self._parts.controller.image
+        image = self._ranking.image
         returned = {
             member
             for member in image.members
             if now_ms - self._alive_since.get(member.node_id, now_ms) < RESTARTS.max_return_ms
             and self._ranking.of_broker(member.node_id) <= Fitness.STARTING
         }
-        if not (returned and self._parts.settings.auto_leader_rebalance_enable):
+        if not (returned and self._dynamic_config.current.auto_leader_rebalance_enable):
             return []
         missing: Counter[Member] = Counter()
         for topic in image.topics.values():
             groups = topic.groups
-            leaders = self._parts.leaders.get_all(groups)
+            leaders = self._leaders.get_all(groups)
             for info, lead in zip(topic.partitions, leaders, strict=True):
                 if info.target is None and lead.leader_id != info.wanted[0].node_id:
                     missing[info.wanted[0]] += 1
@@ -120,12 +134,12 @@ class LeaderBalancer:
 
     def _start(self, preferred: Member, partition: Partition) -> None:
         """Begins a transfer, unless the situation has changed while the partition waited."""
-        is_busy = self._parts.replica_manager.scheduler.election_gate.is_closed
+        is_busy = self._replica_manager.scheduler.election_gate.is_closed
         if not is_busy and self._can_lead(preferred, partition):
             try_transfer(partition, preferred.node_id)
 
     def _track_alive(self, image: Image, now_ms: int) -> None:
-        alive = [i for i in image.brokers if self._parts.peers.alive(i)]
+        alive = [i for i in image.brokers if self._peers.alive(i)]
         if self._alive_since.keys() != set(alive):
             self._balanced_at = None
         self._alive_since = {i: self._alive_since.get(i, now_ms) for i in alive}
@@ -149,5 +163,5 @@ class LeaderBalancer:
         return fitness is Fitness.READY and preferred in self._ranking.image.members
 
     def _was_moved_by_user(self, partition: Partition) -> bool:
-        moved = self._parts.leaders.by_hand
+        moved = self._leaders.by_hand
         return moved.get(partition.group) == partition.state.term

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Container, Iterable
+from typing import NamedTuple
 
 import msgspec
 
@@ -22,7 +23,6 @@ from quorate_broker.core.metadata.membership.quorum_loss import Extent
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.interfaces.admin.view import AppliedSettings
 from quorate_broker.interfaces.kafka.leadership import Leadership
-from quorate_broker.runtime.metadata.freshness import Report
 from quorate_broker.shared import waiting
 from quorate_broker.shared.bounded_map import BoundedMap
 
@@ -46,6 +46,19 @@ class LeaderClaim(msgspec.Struct, frozen=True, array_like=True):
     """The log start offset and the high watermark. They cause no claim either."""
 
 
+class Report(NamedTuple):
+    """How far a broker has applied the metadata: the term of the last committed entry, and the
+    offset after the last applied record."""
+
+    term: int
+    offset: int
+    hops: int = 0
+
+    def is_ahead_of(self, other: Report) -> bool:
+        """A later term has all that is left of earlier ones, although `recover` may drop some."""
+        return self.offset > other.offset and self.term >= other.term
+
+
 class Gossip(msgspec.Struct, frozen=True):
     """The status message that a broker sends to all other brokers.
 
@@ -56,7 +69,7 @@ class Gossip(msgspec.Struct, frozen=True):
     - `full`: whether `leads` lists all groups that the broker leads.
     - `short`: whether the broker's disk is almost full.
     - `address`: the address at which other brokers reach the broker.
-    - `standing`: the status of the broker's settings. Older versions send None.
+    - `standing`: the status of the broker's settings.
     - `lost`: the groups whose replica on the broker is offline or still empty. This list is filled
       only if `full` is true.
     - `leaderless`: likewise, the groups whose replica on the broker has no leader, and has seen no

@@ -17,15 +17,14 @@ import logging
 import msgspec
 
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.replicas.leadership_transfer")
 
-METHOD = "transfer-leadership"
-MANUAL_TRANSFER = "moved-by-hand"
 TIMEOUT_MS = 5_000
 """A transfer ends within one election timeout, so this leaves time for the election too."""
 FORWARDING_MARGIN_MS = 1_000
@@ -45,13 +44,22 @@ class ManualTransfer(msgspec.Struct, frozen=True):
     term: int
 
 
+TRANSFER = Method[Transfer, None]("transfer-leadership", TIMEOUT_MS + FORWARDING_MARGIN_MS)
+MANUAL_TRANSFER = Method[ManualTransfer, None]("moved-by-hand", TIMEOUT_MS)
+
+
 class Transfers:
     """Runs leadership transfers, or forwards them to the current leader."""
 
-    def __init__(self, replica_manager: ReplicaManager, peers: Peers, leaders: Leaders) -> None:
+    def __init__(
+        self, node_id: int, replica_manager: ReplicaManager, leaders: Leaders, calls: Calls
+    ) -> None:
+        self._me = node_id
         self._replica_manager = replica_manager
-        self._peers = peers
         self._leaders = leaders
+        self._calls = calls
+        calls.handle(TRANSFER, self._transfer_local)
+        calls.handle(MANUAL_TRANSFER, self._record_manual_transfer)
 
     async def transfer(self, group: str, leader_id: int, target: int | None) -> None:
         """Transfer a group's leadership to `target`, or to any follower if `target` is None.
@@ -60,32 +68,19 @@ class Transfers:
         """
         if leader_id == -1:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the Raft group has no leader")
-        if leader_id == self._peers.me.node_id:
-            await self._transfer_local(Transfer(group, target))
-            return
-        body = msgspec.msgpack.encode(Transfer(group, target))
         try:
-            await self._peers.request(
-                leader_id, METHOD, body, timeout_ms=TIMEOUT_MS + FORWARDING_MARGIN_MS
-            )
-        except (PeerLost, TimeoutError) as error:
+            await self._calls.ask(leader_id, TRANSFER, Transfer(group, target))
+        except NoResponse as error:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, str(error)) from error
 
-    async def serve(self, method: str, body: bytes) -> bytes:
-        """Serve a transfer request as the leader, or record that a user has moved a leadership to
-        this broker."""
-        if method == MANUAL_TRANSFER:
-            moved = msgspec.msgpack.decode(body, type=ManualTransfer)
-            self._leaders.by_hand[moved.group] = moved.term
-        else:
-            await self._transfer_local(msgspec.msgpack.decode(body, type=Transfer))
-        return b""
+    def _record_manual_transfer(self, moved: ManualTransfer) -> None:
+        self._leaders.by_hand[moved.group] = moved.term
 
     async def _transfer_local(self, asked: Transfer) -> None:
         partition = self._replica_manager.by_group(asked.group)
         if partition is None or not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
-        if asked.target == self._peers.me.node_id:
+        if asked.target == self._me:
             return
         before = partition.state.term
         has_begun = False
@@ -111,7 +106,7 @@ class Transfers:
 
         A higher term is not sufficient, because this broker may have been re-elected.
         """
-        others = partition.state.leader_id not in (-1, self._peers.me.node_id)
+        others = partition.state.leader_id not in (-1, self._me)
         return partition.state.term > before and others
 
     async def _notify_new_leader(self, partition: Partition) -> None:
@@ -119,11 +114,9 @@ class Transfers:
 
         If this fails, the leader balancer may move the leadership back sooner, which is harmless.
         """
-        notice = msgspec.msgpack.encode(ManualTransfer(partition.group, partition.state.term))
-        with contextlib.suppress(PeerLost, TimeoutError, KafkaError):
-            await self._peers.request(
-                partition.state.leader_id, MANUAL_TRANSFER, notice, timeout_ms=TIMEOUT_MS
-            )
+        notice = ManualTransfer(partition.group, partition.state.term)
+        with contextlib.suppress(NoResponse, KafkaError):
+            await self._calls.ask(partition.state.leader_id, MANUAL_TRANSFER, notice)
 
 
 def try_transfer(partition: Partition, target: int | None) -> bool:

@@ -8,20 +8,20 @@ are requested often.
 from __future__ import annotations
 
 import collections
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from quorate_broker.core.metadata.image import PartitionInfo, Topic
+from quorate_broker.core.metadata.image import Image, PartitionInfo, Topic
 from quorate_broker.core.metadata.records import Member
-from quorate_broker.core.metadata.replicas import failure_points
-from quorate_broker.core.metadata.replicas.failure_points import FailurePoint, Quorum
+from quorate_broker.core.metadata.replicas.failure_points import Quorum
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.interfaces.kafka.leadership import Leadership
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP
+from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.shared import pacing
-from quorate_broker.shared.config import Settings
+from quorate_broker.shared.clock import Clock
+from quorate_broker.shared.config import DynamicConfig, Settings
 from quorate_broker.shared.restart_limits import RESTARTS
 
 MANY_PARTITIONS = 16
@@ -86,14 +86,16 @@ class _Tally:
         self.unwritable: list[str] = []
         self.behind: collections.Counter[int] = collections.Counter()
 
-    def count(self, parts: BrokerComponents, inputs: _Inputs) -> pacing.Steps[None]:
+    def count(
+        self, inputs: _Inputs, is_transfer: Callable[[Leadership, int | None], bool]
+    ) -> pacing.Steps[None]:
         topic, leaders, members, down, settings = inputs
         conditions: dict[object, _Condition] = {}
         for info, known in zip(topic.partitions, leaders, strict=True):
             if info.index % MANY_PARTITIONS == MANY_PARTITIONS - 1:
                 yield
             lead = known
-            if known.former is not None and _is_transfer(parts, known.former, known.election_ms):
+            if known.former is not None and is_transfer(known.former, known.election_ms):
                 lead = known.former
                 self.has_transfers = True
             key = lead.isr, info.voters, info.target
@@ -127,31 +129,43 @@ class _Tally:
 class HealthScan:
     """Measures a broker's `PartitionHealth` repeatedly, and skips the unchanged large topics."""
 
-    def __init__(self) -> None:
+    def __init__(
+        self,
+        image: Image,
+        leaders: Leaders,
+        peers: Peers,
+        clock: Clock,
+        dynamic_config: DynamicConfig,
+    ) -> None:
+        self._image = image
+        self._leaders = leaders
+        self._peers = peers
+        self._clock = clock
+        self._dynamic_config = dynamic_config
         self._topics: dict[str, tuple[_Inputs, _Tally]] = {}
 
-    def measure(self, parts: BrokerComponents) -> PartitionHealth:
-        return pacing.at_once(self.measure_in_steps(parts))
+    def measure(self) -> PartitionHealth:
+        return pacing.at_once(self.measure_in_steps())
 
-    def measure_in_steps(self, parts: BrokerComponents) -> pacing.Steps[PartitionHealth]:
+    def measure_in_steps(self) -> pacing.Steps[PartitionHealth]:
         """Scans the topics that exist at the first step. Several scans may overlap."""
         total = _Tally()
         before = self._topics
         kept = {}
-        members = frozenset(parts.controller.image.members)
-        me = parts.settings.node_id
-        down = {one for one in members if one.node_id != me and not parts.peers.alive(one.node_id)}
-        for topic in tuple(parts.controller.image.topics.values()):
+        members = frozenset(self._image.members)
+        me = self._dynamic_config.current.node_id
+        down = {one for one in members if one.node_id != me and not self._peers.alive(one.node_id)}
+        for topic in tuple(self._image.topics.values()):
             yield
-            leaders = parts.leaders.get_all(topic.groups)
-            inputs = _Inputs(topic, leaders, members, down, parts.settings)
+            leaders = self._leaders.get_all(topic.groups)
+            inputs = _Inputs(topic, leaders, members, down, self._dynamic_config.current)
             if len(leaders) < MANY_PARTITIONS:
-                yield from total.count(parts, inputs)
+                yield from total.count(inputs, self._is_transfer)
                 continue
             counted, tally = before.get(topic.name, (None, None))
             if tally is None or tally.has_transfers or counted != inputs:
                 tally = _Tally()
-                yield from tally.count(parts, inputs)
+                yield from tally.count(inputs, self._is_transfer)
             kept[topic.name] = inputs, tally
             total.add(tally)
         self._topics = kept
@@ -164,6 +178,11 @@ class HealthScan:
             {Quorum(*key): names for key, names in total.quorums.items()},
             total.has_transfers,
         )
+
+    def _is_transfer(self, former: Leadership, began_ms: int | None) -> bool:
+        if began_ms is None or self._clock.monotonic_ms() - began_ms >= RESTARTS.transfer_ms:
+            return False
+        return self._peers.alive(former.leader_id) and former.leader_id not in self._leaders.hung
 
 
 def _judge(
@@ -187,35 +206,10 @@ def _judge(
     )
 
 
-def _is_transfer(parts: BrokerComponents, former: Leadership, began_ms: int | None) -> bool:
-    is_recent = (
-        began_ms is not None and parts.clock.monotonic_ms() - began_ms < RESTARTS.transfer_ms
-    )
-    is_sound = parts.peers.alive(former.leader_id) and former.leader_id not in parts.leaders.hung
-    return is_recent and is_sound
-
-
 def _lacks_majority(info: PartitionInfo, down: Collection[Member]) -> bool:
     """Whether too few voters run to have a leader. A broker without a replica of the partition
     would otherwise report the last leader, because no successor announces itself."""
     return info.target is None and 2 * sum(one in down for one in info.voters) >= len(info.voters)
-
-
-def find_failure_points(
-    parts: BrokerComponents, quorums: Mapping[Quorum, list[str]]
-) -> tuple[FailurePoint, ...]:
-    controller = parts.controller
-    running = {
-        node_id: broker.rack or ""
-        for node_id, broker in controller.image.brokers.items()
-        if node_id == parts.settings.node_id or parts.peers.alive(node_id)
-    }
-    voters = [
-        Member(one.node_id, one.incarnation) for one in controller.partition.state.members.voters
-    ]
-    isr = parts.leaders.get(METADATA_GROUP).isr
-    metadata = Quorum(in_sync_with_current_disk(isr, voters, controller.members), len(voters))
-    return failure_points.find(quorums, metadata, running)
 
 
 def in_sync_with_current_disk(

@@ -18,7 +18,7 @@ import random
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from quorate_broker.core.log import retired
 from quorate_broker.core.log.batched_sync import Steps, run_all_steps, run_steps
@@ -44,7 +44,6 @@ from quorate_broker.core.raft.state import FOREVER_MS
 from quorate_broker.core.raft.throttle import ReplicationThrottle
 from quorate_broker.core.raft.window import Pressure, SendWindow
 from quorate_broker.runtime.events.event_log import EventLog, Kind
-from quorate_broker.runtime.recovery.damaged_logs import DamagedLogs, Plan
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP as METADATA_GROUP
 from quorate_broker.runtime.replicas.group_names import METADATA_TOPIC as METADATA_TOPIC
 from quorate_broker.runtime.replicas.group_names import GroupNames
@@ -100,6 +99,8 @@ class ReplicaResources:
     find_leader: Callable[[str], int] = lambda _: NO_LEADER
     """Returns the broker that has last claimed to lead a group."""
     find_pressure: Callable[[int, str], Pressure] = lambda _, __: Pressure.NONE
+    release_folder: Callable[[str], None] = lambda path: None
+    """Called in a disk thread before the folder of a closed log is moved or deleted."""
 
 
 class ReplicaListener(Protocol):
@@ -113,6 +114,11 @@ class ReplicaListener(Protocol):
 
     def partition_failed(self, partition: Partition, error: Exception) -> None: ...
     def contradicted(self, partition: Partition, sender: Peer, error: Exception) -> bool: ...
+
+
+T = TypeVar("T")
+Folders = Mapping[str, tuple[str, int]]
+"""The folders of logs by path, each with its group and index interval."""
 
 
 class Lending(Protocol):
@@ -174,7 +180,6 @@ class ReplicaManager:
         """The size of the outdated logs and replaced disks in retired/."""
         self._retired: dict[str, Log] = {}
         """The closed logs that `read_retired` has read, by path."""
-        self._damaged = DamagedLogs(parts.disk)
         self._early: dict[str, list[tuple[Peer, Message]]] = {}
         self._early_until_ms = 0
         self.scheduler = Scheduler(parts.clock, parts.find_leader)
@@ -433,7 +438,7 @@ class ReplicaManager:
         place = wanted.topic_id, wanted.index
         datadir = self._parts.datadir
         path = source if isinstance(source, str) else source.path
-        self._damaged.forget(path)
+        self._parts.release_folder(path)
         self._retired.pop(path, None)
         if not isinstance(partition.error, ReplacedReplica):  # an outdated log would be deleted
             aside = datadir.retire_group(*place, retired.CORRUPT)
@@ -443,18 +448,20 @@ class ReplicaManager:
             datadir.salvage_group(*place, source)
         datadir.revive_group(*place, path)
 
-    async def plan_salvages(self, groups: Set[str], damaged: Set[str]) -> list[Plan]:
-        """Work on the plans for the corrupt logs of `groups` in retired/, and for the replicas of
-        those that are `damaged`. Raises OSError."""
+    async def examine_damaged(
+        self, groups: Set[str], damaged: Set[str], examine: Callable[[Folders], T]
+    ) -> T:
+        """Run the blocking `examine` on the corrupt logs of `groups` in retired/, and on the
+        replicas of those that are `damaged`. No folder moves meanwhile. Raises OSError."""
         parts = self._parts
 
-        def advance(specs: Mapping[str, ReplicaSpec]) -> list[Plan]:
+        def list_and_examine(specs: Mapping[str, ReplicaSpec]) -> T:
             folders = retired.list_of_kind(parts.disk, parts.datadir.path, retired.CORRUPT)
             for group in sorted(damaged & specs.keys()):
                 spec = specs[group]
                 folders.append((group, parts.datadir.group_path(spec.topic_id, spec.index)))
             wanted = ((group, path) for group, path in folders if group in specs)
-            return self._damaged.advance(
+            return examine(
                 {path: (group, specs[group].log.index_interval_bytes) for group, path in wanted}
             )
 
@@ -464,7 +471,7 @@ class ReplicaManager:
                 if (partition := self._partitions[group]).error is not None:
                     await partition.settled()
                     await self._close_logs(partition)  # closing may write, which changes the plan
-            return await parts.disks.call(lambda: advance(specs))
+            return await parts.disks.call(lambda: list_and_examine(specs))
 
     async def read_retired(self, groups: Set[str]) -> list[tuple[str, Log]]:
         """Return the logs of these groups in retired/, closed again. Corrupt ones are left out."""
@@ -479,7 +486,7 @@ class ReplicaManager:
         def discard() -> bool:
             if not may_go():
                 return False
-            self._damaged.forget(path)
+            self._parts.release_folder(path)
             self._retired.clear()
             retired.discard(self._parts.disk, path)
             return True

@@ -14,13 +14,11 @@ import msgspec
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.raft.messages import Peer
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-
-METHOD = "may-leave"
-TIMEOUT_MS = 2_000
-"""The reconciler waits for the answer, and asks again in its next pass, so the limit is short."""
 
 
 class RemovalRequest(msgspec.Struct, frozen=True):
@@ -41,30 +39,42 @@ class RemovalGranted(msgspec.Struct, frozen=True):
     index: int
 
 
-def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    """Grant a removal. Raises KafkaError if this broker is not the leader, or if the requesting
-    broker is still a member."""
-    asked = msgspec.msgpack.decode(body, type=RemovalRequest)
-    partition = parts.replica_manager.by_group(asked.group)
-    if partition is None or not partition.is_leader:
-        raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
-    if asked.member in partition.state.members.all:
-        raise KafkaError(ErrorCode.REASSIGNMENT_IN_PROGRESS, "the replica is still a member")
-    return msgspec.msgpack.encode(RemovalGranted(partition.state.term, partition.log.last_index))
+MAY_LEAVE = Method[RemovalRequest, RemovalGranted]("may-leave", timeout_ms=2_000)
+"""The reconciler waits for the answer, and asks again in its next pass, so the limit is short."""
 
 
-async def may_leave(parts: BrokerComponents, partition: Partition) -> bool:
-    """Whether the group's leader allows the local replica to be deleted. False without a leader."""
-    leader = parts.leaders.get(partition.group).leader_id
-    if leader in (NO_LEADER, parts.peers.me.node_id):
-        return False
-    body = msgspec.msgpack.encode(RemovalRequest(partition.group, parts.peers.me))
-    try:
-        answer = await parts.peers.request(leader, METHOD, body, timeout_ms=TIMEOUT_MS)
-    except (PeerLost, TimeoutError, KafkaError):
-        return False
-    released = msgspec.msgpack.decode(answer, type=RemovalGranted)
-    return _is_current(partition.state.term, partition.log.membership[0], released)
+class ReplicaRemoval:
+    """Asks the leaders whether the replicas of broker `me` may go, and answers as a leader."""
+
+    def __init__(
+        self, me: Peer, replica_manager: ReplicaManager, leaders: Leaders, calls: Calls
+    ) -> None:
+        self._me = me
+        self._replica_manager = replica_manager
+        self._leaders = leaders
+        self._calls = calls
+        calls.handle(MAY_LEAVE, self._grant)
+
+    async def may_leave(self, partition: Partition) -> bool:
+        """Whether the group has a leader, which allows the local replica to be deleted."""
+        leader = self._leaders.get(partition.group).leader_id
+        if leader in (NO_LEADER, self._me.node_id):
+            return False
+        request = RemovalRequest(partition.group, self._me)
+        try:
+            released = await self._calls.ask(leader, MAY_LEAVE, request)
+        except (NoResponse, KafkaError):
+            return False
+        return _is_current(partition.state.term, partition.log.membership[0], released)
+
+    def _grant(self, asked: RemovalRequest) -> RemovalGranted:
+        """Raises KafkaError if this broker is not the leader, or the caller is still a member."""
+        partition = self._replica_manager.by_group(asked.group)
+        if partition is None or not partition.is_leader:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
+        if asked.member in partition.state.members.all:
+            raise KafkaError(ErrorCode.REASSIGNMENT_IN_PROGRESS, "the replica is still a member")
+        return RemovalGranted(partition.state.term, partition.log.last_index)
 
 
 def _is_current(term: int, index: int, released: RemovalGranted) -> bool:

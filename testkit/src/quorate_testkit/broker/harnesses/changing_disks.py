@@ -12,7 +12,6 @@ from quorate_broker.core.metadata.image import PartitionInfo
 from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.wire import batch
 from quorate_broker.node.broker import Broker
-from quorate_broker.runtime.recovery import quorum_recovery
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.object_store.retrying import RetryingStore
@@ -189,7 +188,7 @@ class Site(TieredCluster):
         for _ in range(PATIENCE_S):
             await asyncio.sleep(1)
             try:
-                found = await quorum_recovery.recover(self.broker().parts, (), begin_empty)
+                found = await self.broker().recovery.quorum.recover((), begin_empty)
             except KafkaError as error:
                 if error.code is ErrorCode.INVALID_REQUEST and "not answer" not in str(error):
                     raise

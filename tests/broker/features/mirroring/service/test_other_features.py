@@ -10,7 +10,6 @@ from quorate_broker.core.metadata import commands
 from quorate_broker.features.backups.store import reading
 from quorate_broker.features.proxy import app as proxy_app
 from quorate_broker.features.proxy.local import LocalPort
-from quorate_broker.runtime.replicas.forwarded_appends import ProxyAppends
 from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.harnesses.mirror_link import Link, mirror
@@ -60,7 +59,7 @@ async def test_the_balancer_replaces_a_lost_leader_of_a_copy(source: Site, targe
 @on_two_clusters()
 async def test_the_http_proxy_writes_only_after_the_promotion(source: Site, target: Site):
     async def post(node) -> str:
-        port = LocalPort(node.context, ProxyAppends(node.broker.parts, node.context).append)
+        port = LocalPort(node.context, node.context.forwarded_appends.append)
         headers = {"content-type": "application/vnd.kafka.json.v2+json"}
         body = {"records": [{"value": 1}]}
         request = httpx.Request("POST", "http://localhost/topics/t", headers=headers, json=body)

@@ -13,8 +13,7 @@ from typing import cast
 from quorate_broker.core.metadata.membership.quorum_loss import Recoverability
 from quorate_broker.core.partition.partition import Partition as Replica
 from quorate_broker.interfaces.client.gateway import Partition
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.recovery import quorum_recovery
+from quorate_broker.node.broker import Broker
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.harnesses.lying_store import DAMAGED_WRITE, LIES
 from quorate_testkit.broker.simulation.administration.administrator import Administrator, Task
@@ -270,9 +269,7 @@ async def _recover(admin: Administrator, uploaded: int) -> None:
             continue
         try:
             found = await site.call(
-                lambda node: quorum_recovery.recover(
-                    cast(BrokerComponents, node.parts), (), begin_empty
-                )
+                lambda node: cast(Broker, node.broker).recovery.quorum.recover((), begin_empty)
             )
         except KafkaError as error:
             if error.code is ErrorCode.INVALID_REQUEST and "not answer" not in str(error):

@@ -10,8 +10,8 @@ from quorate_broker.core.partition.replica import Replica
 from quorate_broker.core.raft import following
 from quorate_broker.runtime.maintenance import file_watch
 from quorate_broker.runtime.recovery.replica_recovery import ReplicaRecovery
+from quorate_broker.runtime.recovery.retired_logs import RetiredLogs
 from quorate_broker.runtime.replicas import opening
-from quorate_broker.runtime.replicas.retired_logs import RetiredLogs
 from quorate_testkit.broker.simulation.mutations import Patch
 
 

@@ -142,7 +142,10 @@ class Story(WholeSimulation):
 
     def is_replicated(self) -> bool:
         """Whether nothing moves, and all replicas are in sync on running brokers."""
-        health = partition_health.HealthScan().measure(_broker_of(self.leader).parts)
+        parts = _broker_of(self.leader).parts
+        health = partition_health.HealthScan(
+            parts.controller.image, parts.leaders, parts.peers, parts.clock, parts.dynamic_config
+        ).measure()
         return not (health.leaderless or health.under_replicated) and all(
             info.target is None and all(self.machines[i - 1].is_up for i in info.replicas)
             for topic in self.image.topics.values()

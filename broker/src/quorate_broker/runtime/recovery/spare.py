@@ -8,7 +8,7 @@ If the log is damaged, or ends before the copy, it moves to retired/. The new lo
 copy and the intact records that follow it. Nothing shows whether later records are missing, so that
 log waits for `recover`. A topic that the result lacks moves to retired/ too, or it would be deleted
 as a leftover. A topic whose deletion the result lacks still has its terms (`covers`), so its logs
-count as lost, and are not founded again. Read next: `metadata_snapshots`.
+count as lost, and are not founded again. Read next: `metadata.metadata_snapshots`.
 """
 
 from __future__ import annotations
@@ -17,23 +17,27 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.log import checkpoint, retired, statefile
 from quorate_broker.core.log.batched_sync import replace_file
+from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import Disk, read_expendable
 from quorate_broker.core.log.errors import CorruptLogError, UnreadableError
 from quorate_broker.core.log.recovery.intact_batches import NO_LIMIT, read_run
 from quorate_broker.core.log.segments.layout import Layout, Prefix
-from quorate_broker.core.metadata.conditions import Condition, Trouble
+from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.partition.hosted import pack_state
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft import membership
+from quorate_broker.core.raft.messages import Peer
 from quorate_broker.core.wire import batch
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.recovery.replica_recovery import is_damage
-from quorate_broker.runtime.resources import BrokerResources
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
 
@@ -76,19 +80,24 @@ def require_records(metadata: Partition, spare: Spare | None) -> None:
         metadata.fail(CorruptLogError(f"{metadata.log.path}: {reason}"))
 
 
+@dataclass(eq=False, kw_only=True)
 class SpareMetadata:
     """`run` is the background task."""
 
-    def __init__(
-        self, parts: BrokerComponents, resources: BrokerResources, is_alone: Callable[[], bool]
-    ) -> None:
-        self._parts = parts
-        self._metadata = parts.controller.partition
-        self._disk = resources.environment.disk
-        self._datadir = resources.datadir
-        self._folder = f"{resources.datadir.path}/{FOLDER}"
-        self._fail = resources.fail
-        self._is_alone = is_alone
+    me: Peer
+    controller: Controller
+    replica_manager: ReplicaManager
+    datadir: DataDir
+    disk: Disk
+    disks: Disks
+    conditions: Conditions
+    is_alone: Callable[[], bool]
+    fail: Callable[[str, Exception], None]
+    """Stops the broker; see `resources.BrokerResources.fail`."""
+
+    def __post_init__(self) -> None:
+        self._metadata = self.controller.partition
+        self._folder = f"{self.datadir.path}/{FOLDER}"
         self._has_caught_up = False
         """Whether the image in memory is as good as the copy."""
         self._saved_offset: int | None = None
@@ -96,7 +105,7 @@ class SpareMetadata:
 
     async def run(self) -> None:
         while True:
-            await self._parts.controller.changes.until(lambda: self._damage or self._is_outdated())
+            await self.controller.changes.until(lambda: self._damage or self._is_outdated())
             if damage := self._damage:
                 if not await self._restore(damage):
                     return
@@ -118,26 +127,26 @@ class SpareMetadata:
         if not self._has_caught_up or self.covers(offset):
             return
         try:
-            self._write_copy(offset, self._parts.controller.image.encode())
+            self._write_copy(offset, self.controller.image.encode())
         except OSError as error:
             log.warning("%s/%s lacks the last changes of metadata: %s", self._folder, NAME, error)
 
     def _write_copy(self, offset: int, image: bytes) -> None:
-        replace_file(self._disk, self._folder, NAME, statefile.encode(offset, image))
+        replace_file(self.disk, self._folder, NAME, statefile.encode(offset, image))
         self._saved_offset = offset
 
     @property
     def _damage(self) -> BaseException | None:
         error = self._metadata.error
-        return error if error is not None and self._is_alone() and may_replace(error) else None
+        return error if error is not None and self.is_alone() and may_replace(error) else None
 
     def _find_wanted_offset(self) -> int:
-        controller = self._parts.controller
+        controller = self.controller
         is_wanted = len(controller.image.members) == 1 and not controller.image.is_unsupported
         return controller.next_offset if is_wanted else 0
 
     def _is_outdated(self) -> bool:
-        controller = self._parts.controller
+        controller = self.controller
         is_known = controller.caught_up and bool(controller.image.members)
         return is_known and self._saved_offset != self._find_wanted_offset()
 
@@ -145,10 +154,10 @@ class SpareMetadata:
         """A cluster that has grown deletes the copy, which would only get older."""
         offset = self._find_wanted_offset()
         path = f"{self._folder}/{NAME}"
-        disk = self._disk
+        disk = self.disk
         image = b""
         if offset:
-            image = await pacing.finish(self._parts.controller.image.encode_in_steps())
+            image = await pacing.finish(self.controller.image.encode_in_steps())
 
         def store() -> None:
             if offset:
@@ -157,53 +166,51 @@ class SpareMetadata:
                 disk.unlink(path)
                 disk.sync_dir(self._folder)
 
-        await self._parts.disks.call(store, WorkQueue.SLOW)
+        await self.disks.call(store, WorkQueue.SLOW)
         self._saved_offset = offset
 
     async def _restore(self, damage: BaseException) -> bool:
         """Returns whether the log is replaced. Otherwise its files stay as they are."""
-        parts = self._parts
         path = self._metadata.log.path
         reason = str(damage) if path in str(damage) else f"{path}: {damage}"
         try:
-            spare = await parts.disks.call(lambda: read(self._disk, self._datadir.path))
+            spare = await self.disks.call(lambda: read(self.disk, self.datadir.path))
             if spare is None and not self._has_caught_up:
                 log.error(LOSS, reason)
-                parts.conditions.report(Condition(Trouble.METADATA_LOST, reason))
+                self.conditions.report(Condition(Trouble.METADATA_LOST, reason))
                 return False
             await self._replace_log(spare)
         except OSError as error:
-            self._fail("the log of the cluster's metadata", error)
+            self.fail("the log of the cluster's metadata", error)
             return False
         log.error(DAMAGE, reason)
-        parts.conditions.report(Condition(Trouble.METADATA_DAMAGED, reason))
+        self.conditions.report(Condition(Trouble.METADATA_DAMAGED, reason))
         return True
 
     async def _replace_log(self, spare: Spare | None) -> None:
-        parts = self._parts
-        controller = parts.controller
+        controller = self.controller
         if spare is None or spare.next_offset < controller.next_offset:
             offset = controller.next_offset
             spare = Spare(offset, await pacing.finish(controller.image.encode_in_steps()))
         term = max(1, self._metadata.state.term)
-        await parts.disks.raise_term(self._metadata.group, term)
-        opened = {partition.log.path for partition in parts.replica_manager}
+        await self.disks.raise_term(self._metadata.group, term)
+        opened = {partition.log.path for partition in self.replica_manager}
 
         def prepare() -> str:
             image = Image(controller.knows)
             image.restore(spare.image)
-            offset = _replay_intact(self._disk, self._metadata.log.path, image, spare.next_offset)
+            offset = _replay_intact(self.disk, self._metadata.log.path, image, spare.next_offset)
             content = image.encode()
             self._write_copy(offset, content)
             self._retire_unlisted(image, opened)
             return self._write_log(Spare(offset, content), term)
 
-        source = await parts.disks.call(prepare, WorkQueue.SLOW)
-        await parts.replica_manager.reopen(self._metadata, set_aside=False, source=source)
+        source = await self.disks.call(prepare, WorkQueue.SLOW)
+        await self.replica_manager.reopen(self._metadata, set_aside=False, source=source)
 
     def _retire_unlisted(self, image: Image, opened: set[str]) -> None:
         """An `opened` log was known before the end of this image, which has deleted it."""
-        datadir = self._datadir
+        datadir = self.datadir
         for topic_id, index in datadir.groups():
             topic = image.topics_by_id.get(topic_id)
             is_listed = topic is not None and index < len(topic.partitions)
@@ -217,10 +224,10 @@ class SpareMetadata:
     def _write_log(self, spare: Spare, term: int) -> str:
         """Returns the folder of a log that has only this snapshot. No other replica exists, so the
         Raft indexes may begin anew."""
-        disk = self._disk
-        path = f"{self._datadir.path}/{NAME}.restored"
+        disk = self.disk
+        path = f"{self.datadir.path}/{NAME}.restored"
         offset = spare.next_offset
-        voters = membership.of((self._parts.peers.me,)).encode()
+        voters = membership.of((self.me,)).encode()
         layout = Layout(index_interval=1)
         layout.restart_after(Prefix(offset - 1, term, offset, 0, offset, voters))
         layout.recovering = True

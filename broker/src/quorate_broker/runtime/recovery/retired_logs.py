@@ -14,16 +14,21 @@ import functools
 import logging
 import uuid
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from quorate_broker.core.log import reserve, retired
 from quorate_broker.core.log.disk import Disk
-from quorate_broker.core.metadata.conditions import Condition, Trouble
+from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.core.partition.replica_state import NO_LEADER
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas import group_names
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import waiting
+from quorate_broker.shared.clock import Clock
 
 log = logging.getLogger("quorate_broker.node.replicas.retired_logs")
 
@@ -37,19 +42,27 @@ SURVEY_INTERVAL_MS = 30_000
 names in retired/ change."""
 
 
+@dataclass(eq=False, kw_only=True)
 class RetiredLogs:
     """`run` is the background task. It sleeps while retired/ is empty."""
 
-    def __init__(self, parts: BrokerComponents, disk: Disk, disk_space: DiskSpaceMonitor) -> None:
-        self._parts = parts
-        self._disk = disk
-        self._disk_space = disk_space
-        self._root = parts.settings.data_dir
+    root: str
+    """The data directory."""
+    disk: Disk
+    disks: Disks
+    disk_space: DiskSpaceMonitor
+    controller: Controller
+    replica_manager: ReplicaManager
+    leaders: Leaders
+    conditions: Conditions
+    clock: Clock
+
+    def __post_init__(self) -> None:
         self._contents = retired.Contents()
         self._survey_due_ms = 0
 
     async def run(self) -> None:
-        has_retired = self._parts.replica_manager.has_retired
+        has_retired = self.replica_manager.has_retired
         while True:
             has_changed = has_retired.is_set()
             has_retired.clear()
@@ -57,7 +70,7 @@ class RetiredLogs:
                 await self._manage(has_changed)
                 is_idle = not self._contents.names
             except OSError as error:
-                log.warning("The files in %s/retired cannot be managed: %s", self._root, error)
+                log.warning("The files in %s/retired cannot be managed: %s", self.root, error)
                 is_idle = False
                 await asyncio.sleep(SURVEY_INTERVAL_MS / 1000)
             self._report_last_copies()
@@ -70,60 +83,59 @@ class RetiredLogs:
         await self._survey(has_changed)
         await self._remove_outdated()
         if any(map(retired.is_discarded, self._contents.names)):
-            remove = functools.partial(retired.remove_discarded, self._disk, self._root)
-            await self._parts.disks.call(remove, WorkQueue.SLOW)
+            remove = functools.partial(retired.remove_discarded, self.disk, self.root)
+            await self.disks.call(remove, WorkQueue.SLOW)
             await self._survey(has_changed=False)
 
     async def _survey(self, has_changed: bool) -> None:
-        parts = self._parts
-        now_ms = self._parts.clock.monotonic_ms()
-        names = await parts.disks.call(lambda: retired.list_names(self._disk, self._root))
-        parts.replica_manager.has_retired_files = bool(names)
+        now_ms = self.clock.monotonic_ms()
+        names = await self.disks.call(lambda: retired.list_names(self.disk, self.root))
+        self.replica_manager.has_retired_files = bool(names)
         is_due = self._is_crowded() and now_ms >= self._survey_due_ms
         if has_changed or is_due or names != self._contents.names:
-            self._contents = await parts.disks.call(lambda: retired.survey(self._disk, self._root))
+            self._contents = await self.disks.call(lambda: retired.survey(self.disk, self.root))
             self._survey_due_ms = now_ms + SURVEY_INTERVAL_MS
-            parts.replica_manager.retired_log_bytes = self._contents.log_bytes
-        if names and not self._disk_space.is_measured:
-            await self._disk_space.measure()
+            self.replica_manager.retired_log_bytes = self._contents.log_bytes
+        if names and not self.disk_space.is_measured:
+            await self.disk_space.measure()
 
     async def _remove_outdated(self) -> None:
         for group, path in self._contents.outdated:
-            if not _is_needed(self._parts, group):
+            if not self._is_needed(group):
                 await self._remove(group, path)
 
     async def _remove(self, group: str, path: str) -> None:
-        manager = self._parts.replica_manager
-        if await manager.discard_retired(path, lambda: self._disk.exists(path)):
+        manager = self.replica_manager
+        if await manager.discard_retired(path, lambda: self.disk.exists(path)):
             log.info("%s: deleted the outdated log %s", manager.names(group), path)
 
     def _is_crowded(self) -> bool:
         """Whether the disk could not take as many bytes again, as copying the logs would need."""
         size = self._contents.size_bytes
-        space = self._disk_space
+        space = self.disk_space
         return size >= space.reserve_bytes and space.has_less(reserve.TO_START, size)
 
     def _report_size(self) -> None:
         if self._is_crowded():
             size = self._contents.size_bytes
-            percent = max(1, round(100 * size / max(1, size, self._disk_space.total_bytes)))
-            reason = f"{self._root}/{retired.FOLDER} takes {percent}% of the disk"
-            self._parts.conditions.report(Condition(Trouble.RETIRED_FILES, reason))
+            percent = max(1, round(100 * size / max(1, size, self.disk_space.total_bytes)))
+            reason = f"{self.root}/{retired.FOLDER} takes {percent}% of the disk"
+            self.conditions.report(Condition(Trouble.RETIRED_FILES, reason))
         else:
-            self._parts.conditions.clear(Trouble.RETIRED_FILES)
+            self.conditions.clear(Trouble.RETIRED_FILES)
 
     def _report_kept(self) -> None:
-        oldest_ms = self._parts.clock.wall_ms() - CUT_REPORT_MS
+        oldest_ms = self.clock.wall_ms() - CUT_REPORT_MS
         recent = [cut for cut in self._contents.cuts if cut.modified_ms >= oldest_ms]
         self._report_folders(Trouble.RECORDS_DIVERGED, self._contents.diverged)
         self._report_folders(Trouble.RECORDS_CUT, recent)
 
     def _report_folders(self, kind: Trouble, folders: Sequence[retired.Kept]) -> None:
-        conditions = self._parts.conditions
+        conditions = self.conditions
         if not folders:
             conditions.clear(kind)
             return
-        image = self._parts.controller.image
+        image = self.controller.image
         partitions = (group_names.find_partition(image, kept.group) for kept in folders)
         paths = {f"{topic.name}/{info.index}" for topic, info in filter(None, partitions)}
         where = folders[0].path
@@ -132,37 +144,35 @@ class RetiredLogs:
         conditions.report(Condition(kind, where, (), tuple(sorted(paths))))
 
     def _report_last_copies(self) -> None:
-        parts = self._parts
-        image = self._parts.controller.image
+        image = self.controller.image
         paths = []
         for group in self._contents.groups:
-            has_leader = parts.leaders.get(group).leader_id != NO_LEADER
+            has_leader = self.leaders.get(group).leader_id != NO_LEADER
             found = None if has_leader else group_names.find_partition(image, group)
             if found and found[1].needs_recovery(image.members):
                 paths.append(f"{found[0].name}/{found[1].index}")
         if paths:
-            folder = f"{self._root}/{retired.FOLDER}"
-            parts.conditions.report(Condition(Trouble.RETIRED_LOGS, folder, (), (*sorted(paths),)))
+            folder = f"{self.root}/{retired.FOLDER}"
+            self.conditions.report(Condition(Trouble.RETIRED_LOGS, folder, (), (*sorted(paths),)))
         else:
-            parts.conditions.clear(Trouble.RETIRED_LOGS)
+            self.conditions.clear(Trouble.RETIRED_LOGS)
 
-
-def _is_needed(parts: BrokerComponents, group: str) -> bool:
-    """Whether the partition may still exist, and lacks one of its replicas."""
-    image = parts.controller.image
-    (name, _, index) = group.rpartition("-")
-    try:
-        topic_id = uuid.UUID(name)
-        number = int(index)
-    except ValueError:
-        return True  # the broker has not created this folder
-    if not parts.controller.caught_up or topic_id in image.deleted_topics:
-        return True
-    topic = image.topics_by_id.get(topic_id)
-    if topic is None or number >= len(topic.partitions):
-        return False
-    info = topic.partitions[number]
-    local = parts.replica_manager.by_group(group)
-    in_sync = set(parts.leaders.get(group).isr)
-    is_copying = local is not None and local.state.is_lost
-    return is_copying or info.target is not None or not in_sync.issuperset(info.replicas)
+    def _is_needed(self, group: str) -> bool:
+        """Whether the partition may still exist, and lacks one of its replicas."""
+        image = self.controller.image
+        (name, _, index) = group.rpartition("-")
+        try:
+            topic_id = uuid.UUID(name)
+            number = int(index)
+        except ValueError:
+            return True  # the broker has not created this folder
+        if not self.controller.caught_up or topic_id in image.deleted_topics:
+            return True
+        topic = image.topics_by_id.get(topic_id)
+        if topic is None or number >= len(topic.partitions):
+            return False
+        info = topic.partitions[number]
+        local = self.replica_manager.by_group(group)
+        in_sync = set(self.leaders.get(group).isr)
+        is_copying = local is not None and local.state.is_lost
+        return is_copying or info.target is not None or not in_sync.issuperset(info.replicas)

@@ -15,7 +15,8 @@ and elect a second leader.
 
 Deleting replicas also waits until the broker has caught up, because stale metadata lacks the newest
 topics. A replica of an existing topic is deleted only when its group's leader agrees
-(`replica_removal`). Read next: `membership.membership_reconciler`, then `replica_manager`.
+(`replicas.replica_removal`). Read next: `membership.membership_reconciler`, then
+`replicas.replica_manager`.
 """
 
 from __future__ import annotations
@@ -25,24 +26,34 @@ import contextlib
 import logging
 import uuid
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.metadata.image import PartitionInfo, Topic
 from quorate_broker.core.metadata.records import Member
+from quorate_broker.core.raft.messages import Peer
 from quorate_broker.core.raft.progress import NEVER_MS
 from quorate_broker.core.trust import DirectoryTrust, LogTrust, Opens
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.context import NodeContext
+from quorate_broker.runtime.coordinators.groups import GroupCoordinators
+from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
 from quorate_broker.runtime.events.event_log import Kind
-from quorate_broker.runtime.replicas import interrupted_transactions, replica_removal
+from quorate_broker.runtime.feature_ports import BackupHolds
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas import interrupted_transactions
+from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import (
     METADATA_GROUP,
     METADATA_TOPIC,
+    ReplicaManager,
     ReplicaSpec,
     group_name,
 )
+from quorate_broker.runtime.replicas.replica_removal import ReplicaRemoval
 from quorate_broker.runtime.settings.component_settings import topic_log, topic_raft
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import pacing, waiting
+from quorate_broker.shared.clock import Clock
+from quorate_broker.shared.config import DynamicConfig
 
 log = logging.getLogger("quorate_broker.node.replicas.replica_reconciler")
 
@@ -57,24 +68,27 @@ REPORT_INTERVAL_MS = 60_000
 """A replica that cannot be opened is logged this often, although it is tried in every pass."""
 
 
+@dataclass(eq=False, kw_only=True)
 class ReplicaReconciler:
     """Keeps this broker's replicas consistent with the metadata. `run` is the background task."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        context: NodeContext,
-        datadir: DataDir,
-        is_final: Callable[[int], bool],
-    ) -> None:
-        """`is_final` returns whether the metadata before an offset would outlast damage to its
-        log (`metadata.spare`)."""
-        self._parts = parts
-        self._context = context
-        self._datadir = datadir
-        self._disks = parts.disks
-        self._is_final = is_final
-        self._me = Member(parts.peers.me.node_id, parts.peers.me.incarnation)
+    controller: Controller
+    replica_manager: ReplicaManager
+    leaders: Leaders
+    me: Peer
+    removal: ReplicaRemoval
+    groups: GroupCoordinators
+    transactions: TransactionCoordinators
+    backups: BackupHolds
+    datadir: DataDir
+    disks: Disks
+    clock: Clock
+    dynamic_config: DynamicConfig
+    is_final: Callable[[int], bool]
+    """Whether the metadata before an offset would outlast damage to its log (`recovery.spare`)."""
+
+    def __post_init__(self) -> None:
+        self._me = Member(self.me.node_id, self.me.incarnation)
         self._triggered = asyncio.Event()
         self._is_current = False
         """Whether the metadata has caught up at least once since the start."""
@@ -118,10 +132,10 @@ class ReplicaReconciler:
         If the topic is restored before its logs are closed, these offsets identify the transactions
         that the deletion interrupted.
         """
-        if not self._is_current or topic_id not in self._parts.controller.image.deleted_topics:
+        if not self._is_current or topic_id not in self.controller.image.deleted_topics:
             return
         for index in range(count):
-            partition = self._parts.replica_manager.get(topic_id, index)
+            partition = self.replica_manager.get(topic_id, index)
             if partition is not None:
                 self._restored[topic_id, index] = partition.state.next_offset
 
@@ -129,27 +143,27 @@ class ReplicaReconciler:
         """Finish any replica removal that a crash interrupted, then list the directories.
         Blocking."""
         try:
-            self._datadir.finish_removal()
+            self.datadir.finish_removal()
         except OSError as error:
             log.error("Could not delete a replica's files, will retry at the next start: %s", error)
-        return self._datadir.groups()
+        return self.datadir.groups()
 
     async def run(self) -> None:
-        folders = await self._disks.call(self._list_folders)
+        folders = await self.disks.call(self._list_folders)
         self._unknown = {key for key in folders if key[0] != METADATA_TOPIC}
         while True:
             await waiting.at_most(RETRY_S if self._again else None, self._triggered.wait())
             self._triggered.clear()
             self._again = False
-            opens_all = self._datadir.rules.opens is Opens.ALL
-            is_caught_up = self._parts.controller.caught_up and opens_all
+            opens_all = self.datadir.rules.opens is Opens.ALL
+            is_caught_up = self.controller.caught_up and opens_all
             self._is_current = self._is_current or is_caught_up
             await self._open_missing()
             self._abort_interrupted_transactions()
             if is_caught_up:
                 await self._confirm_replicas()
                 self._all_tried.set()
-            if self._parts.controller.caught_up and opens_all:
+            if self.controller.caught_up and opens_all:
                 await self._remove_deleted_topics()
                 await self._remove_moved_replicas()
             else:
@@ -163,13 +177,13 @@ class ReplicaReconciler:
         """
         self._triggered.set()
         await self._all_tried.wait()
-        manager = self._parts.replica_manager
+        manager = self.replica_manager
         await manager.changes.until(lambda: not any(one.state.elects_itself for one in manager))
 
     # -- opening
 
     async def _open_missing(self) -> None:
-        image = self._parts.controller.expected_image
+        image = self.controller.expected_image
         topics = sorted(image.topics.values(), key=lambda topic: not topic.internal)
         every = ((topic, info) for topic in topics for info in topic.partitions)
         missing = [
@@ -189,35 +203,35 @@ class ReplicaReconciler:
     def _defer_to_restore(self, topic: Topic, info: PartitionInfo) -> bool:
         """Return whether a replica must first be built from a backup, and request that work."""
         key = (topic.id, info.index)
-        unrestored = self._parts.backups.unrestored
+        unrestored = self.backups.unrestored
         if topic.source is None or info.index >= topic.source.partitions:
             return False
-        is_new = not self._disks.has_term(group_name(*key))
+        is_new = not self.disks.has_term(group_name(*key))
         if key not in unrestored and not (is_new and self._me in info.voters):
             return False
-        if self._is_current and self._parts.settings.object_store_url:
+        if self._is_current and self.dynamic_config.current.object_store_url:
             unrestored.add(key)
-            self._parts.controller.changes.notify()
+            self.controller.changes.notify()
             self._unknown.add(key)
         self._again = True
         return True
 
     def _may_open(self, key: tuple[uuid.UUID, int]) -> bool:
-        is_stored = key in self._unknown and self._datadir.trust is DirectoryTrust.TRUSTED
-        return self._is_current or is_stored or self._parts.controller.is_surveyed
+        is_stored = key in self._unknown and self.datadir.trust is DirectoryTrust.TRUSTED
+        return self._is_current or is_stored or self.controller.is_surveyed
 
     async def _confirm_replicas(self) -> None:
         """Lets a copied data directory trust new logs again, once it has all of its former ones."""
-        is_complete = not (self._again or self._parts.controller.image.deleted_topics)
-        if self._datadir.trust is not DirectoryTrust.TRUSTED and is_complete:
+        is_complete = not (self._again or self.controller.image.deleted_topics)
+        if self.datadir.trust is not DirectoryTrust.TRUSTED and is_complete:
             with contextlib.suppress(OSError):  # the next pass tries again
-                await self._disks.call(self._datadir.confirm_replicas)
+                await self.disks.call(self.datadir.confirm_replicas)
 
     async def _open_batch(
         self, gate: asyncio.Semaphore, some: list[tuple[Topic, PartitionInfo]]
     ) -> None:
         async with gate:
-            opened = await self._parts.replica_manager.open_all(
+            opened = await self.replica_manager.open_all(
                 [self._replica_spec(*each) for each in some]
             )
         for (topic, info), partition in zip(some, opened, strict=True):
@@ -229,13 +243,13 @@ class ReplicaReconciler:
             self._unknown.discard((topic.id, info.index))
             if (topic.id, info.index) in self.kept:
                 self._restored[topic.id, info.index] = partition.state.next_offset
-            self._context.groups.host(topic, partition, info.index)
-            self._context.transactions.host(topic, partition, info.index)
+            self.groups.host(topic, partition, info.index)
+            self.transactions.host(topic, partition, info.index)
 
     def _abort_interrupted_transactions(self) -> None:
         for key, end_offset in tuple(self._restored.items()):
-            partition = self._parts.replica_manager.get(*key)
-            topic = self._parts.controller.image.topics_by_id.get(key[0])
+            partition = self.replica_manager.get(*key)
+            topic = self.controller.image.topics_by_id.get(key[0])
             if partition is not None and topic is None:
                 continue
             # The markers for the transactions in a copy come from its source.
@@ -248,19 +262,19 @@ class ReplicaReconciler:
                 del self._restored[key]
                 continue
             self._again = True
-            if key not in self._aborting and self._context.transactions.start(self._abort, key):
+            if key not in self._aborting and self.transactions.start(self._abort, key):
                 self._aborting.add(key)
 
     async def _abort(self, key: tuple[uuid.UUID, int]) -> None:
         """Runs beside the passes, because it waits for the transaction coordinators."""
-        partition = self._parts.replica_manager.get(*key)
+        partition = self.replica_manager.get(*key)
         if partition is not None and key in self._restored:
-            hand_over = self._context.transactions.hand_over
+            hand_over = self.transactions.hand_over
             await interrupted_transactions.abort(key, partition, self._restored[key], hand_over)
         self._aborting.discard(key)
 
     def _replica_spec(self, topic: Topic, info: PartitionInfo) -> ReplicaSpec:
-        settings = self._parts.settings
+        settings = self.dynamic_config.current
         return ReplicaSpec(
             topic.id,
             info.index,
@@ -278,7 +292,7 @@ class ReplicaReconciler:
 
         Returns None if a newer copy of the data directory may have had the only replica.
         """
-        is_doubtful = self._datadir.rules.founds is LogTrust.LOST
+        is_doubtful = self.datadir.rules.founds is LogTrust.LOST
         if is_doubtful and not self.has_tried_all and info.voters == (self._me,):
             return None
         return info.founders if self._me in info.voters else None
@@ -286,20 +300,20 @@ class ReplicaReconciler:
     def _report(self, group: str, error: OSError) -> None:
         """Log the failure at most once a minute per replica, because opening is retried every
         second."""
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         if now_ms - self._reported_ms.get(group, NEVER_MS) >= REPORT_INTERVAL_MS:
             self._reported_ms[group] = now_ms
             what = f"replica cannot be opened, trying every {RETRY_S:g} s: {error}"
-            self._parts.replica_manager.event_log.report(Kind.NOT_OPENED, group, what)
+            self.replica_manager.event_log.report(Kind.NOT_OPENED, group, what)
 
     def _name(self, topic_id: uuid.UUID, index: int) -> str:
-        return self._parts.replica_manager.names(group_name(topic_id, index))
+        return self.replica_manager.names(group_name(topic_id, index))
 
     # -- removing
 
     async def _remove_deleted_topics(self) -> None:
         """Close or delete the replicas of deleted topics, and drop their votes and offsets."""
-        image = self._parts.controller.image
+        image = self.controller.image
         before = self._topics
         self._topics = frozenset((*image.topics_by_id, *image.deleted_topics))
         async for key in pacing.paced(self._open | self._unknown | self.kept):
@@ -312,14 +326,14 @@ class ReplicaReconciler:
         if before is None or before - self._topics or self._purged:
             self._prune_votes()
         if before is not None and before - self._topics:
-            self._context.groups.remove_topics(before - self._topics)
+            self.groups.remove_topics(before - self._topics)
 
     def _release_restored(self, key: tuple[uuid.UUID, int]) -> None:
         """Remove a restored partition's directory from `kept`. If its replica is not open, a later
         step checks whether the replica has moved to another broker."""
         if key in self.kept:
             self.kept.discard(key)
-            self._parts.replica_manager.changes.notify()
+            self.replica_manager.changes.notify()
             self._unknown |= {key} - self._open
 
     def _prune_votes(self) -> None:
@@ -327,30 +341,28 @@ class ReplicaReconciler:
 
         While the topic could return, only its terms keep its logs from being founded again.
         """
-        controller = self._parts.controller
+        controller = self.controller
         image = controller.image
         deleted = [one.topic for one in image.deleted_topics.values()]
         living = {one for topic in (*image.topics.values(), *deleted) for one in topic.groups}
         living |= {METADATA_GROUP, *self._undeleted}
-        gone = self._disks.list_groups() - living
+        gone = self.disks.list_groups() - living
         offsets = {group: self._purged.get(group, controller.next_offset) for group in gone}
-        self._purged = {group: at for group, at in offsets.items() if not self._is_final(at)}
+        self._purged = {group: at for group, at in offsets.items() if not self.is_final(at)}
         self._again = self._again or bool(self._purged)
-        self._disks.retain_groups(living | self._purged.keys())
+        self.disks.retain_groups(living | self._purged.keys())
 
     async def _remove_moved_replicas(self) -> None:
         """Delete the replicas that have moved to other brokers, if their leaders agree."""
-        image = self._parts.controller.image
+        image = self.controller.image
         async for key in pacing.paced(self._open | self._unknown):
             topic = image.topics_by_id.get(key[0])
             if topic is None or key[1] >= len(topic.partitions):
                 continue
             if self._me in topic.partitions[key[1]].holders:
                 continue
-            partition = self._parts.replica_manager.get(*key)
-            if partition is not None and not await replica_removal.may_leave(
-                self._parts, partition
-            ):
+            partition = self.replica_manager.get(*key)
+            if partition is not None and not await self.removal.may_leave(partition):
                 self._again = True
                 continue
             if partition is not None:
@@ -363,25 +375,25 @@ class ReplicaReconciler:
 
     async def _shut(self, topic_id: uuid.UUID, index: int) -> None:
         self._unregister(topic_id, index)
-        await self._parts.replica_manager.shut(topic_id, index)
+        await self.replica_manager.shut(topic_id, index)
         self.kept.add((topic_id, index))
 
     def _unregister(self, topic_id: uuid.UUID, index: int) -> None:
         for known in (self._open, self._unknown):
             known.discard((topic_id, index))
-        self._context.groups.unhost(topic_id, index)
-        self._context.transactions.unhost(topic_id, index)
-        if topic_id not in self._parts.controller.image.topics_by_id:
-            now_ms = self._parts.clock.monotonic_ms()
-            self._parts.leaders.remove([group_name(topic_id, index)], now_ms)
+        self.groups.unhost(topic_id, index)
+        self.transactions.unhost(topic_id, index)
+        if topic_id not in self.controller.image.topics_by_id:
+            now_ms = self.clock.monotonic_ms()
+            self.leaders.remove([group_name(topic_id, index)], now_ms)
 
     async def _remove(self, topic_id: uuid.UUID, index: int) -> None:
-        if (topic_id, index) in self._parts.backups.unrestored:
+        if (topic_id, index) in self.backups.unrestored:
             self._again = True
             return
         self._unregister(topic_id, index)
         try:
-            await self._parts.replica_manager.remove(topic_id, index)
+            await self.replica_manager.remove(topic_id, index)
         except OSError as error:
             self._undeleted.add(group_name(topic_id, index))
             log.error(
@@ -391,4 +403,4 @@ class ReplicaReconciler:
             )
         finally:
             self.kept.discard((topic_id, index))
-            self._parts.replica_manager.changes.notify()
+            self.replica_manager.changes.notify()
