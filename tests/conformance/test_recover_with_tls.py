@@ -55,14 +55,14 @@ if "port-forward" in words:
     print(f"Forwarding from 127.0.0.1:{{facts['ports'][pod]}} -> 9644", flush=True)
     time.sleep(60)
 elif "exec" in words:
-    command = words[words.index("--") + 2:]  # without quorate-broker
+    command = words[words.index("--") + 1:]
     command = [word.replace({mounted!r}, facts["files"]) for word in command]
     os.execv(facts["python"], [facts["python"], "-c", facts["broker"], *command])
 else:
     print(json.dumps(facts["objects"][words[words.index("get") + 1].partition(".")[0]]))
 """
 BROKER = """
-import socket
+import importlib, socket, sys
 find, ports = socket.getaddrinfo, {ports!r}
 def resolve(host, port, *more, **named):
     pod = str(host).partition(".")[0]
@@ -70,10 +70,10 @@ def resolve(host, port, *more, **named):
         host, port = "127.0.0.1", ports[pod]
     return find(host, port, *more, **named)
 socket.getaddrinfo = resolve
-from quorate_broker.__main__ import main
-main()
+module = "cli.main" if sys.argv.pop(1) == "quorate" else "__main__"
+importlib.import_module("quorate_broker." + module).main()
 """
-"""`quorate-broker` in a pod, where the names of pods resolve."""
+"""`quorate` or `quorate-broker` in a pod, where the names of pods resolve."""
 
 
 class Secured:
@@ -123,12 +123,12 @@ class Secured:
             "ssl.key.pem": self.operator["tls.key"],
         }
 
-    def recover(self, *words: str) -> subprocess.CompletedProcess[str]:
-        """The command of the plugin, without a terminal."""
+    def plugin(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """Runs the plugin, without a terminal."""
         self._write_kubectl()
         program = "from quorate_operator.cli.app import main; main()"
         return subprocess.run(
-            [sys.executable, "-c", program, "recover", "orders", *words],
+            [sys.executable, "-c", program, *words],
             env=os.environ | {"PATH": f"{self.folder}{os.pathsep}{os.environ['PATH']}"},
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -138,7 +138,9 @@ class Secured:
 
     def _write_kubectl(self) -> None:
         ports = {pod: self.cluster.nodes[node_id].admin_port for node_id, pod in PODS.items()}
-        nodes = [{"nodeId": i, "pod": pod, "role": "broker"} for i, pod in PODS.items()]
+        nodes = [
+            {"nodeId": i, "pod": pod, "role": "broker", "ready": True} for i, pod in PODS.items()
+        ]
         facts = {
             "ports": ports,
             "files": str(self.files),
@@ -208,10 +210,10 @@ def test_the_command_recovers_a_cluster_with_tls_from_the_only_disk_left(secured
     cluster.start(3)  # alone it does not serve
     eventually(lambda: cluster.get(3, "/v1/cluster/uuid"), "it can be asked")
 
-    listed = secured.recover("--lost", "1,2")
+    listed = secured.plugin("recover", "orders", "--lost", "1,2")
     assert listed.returncode == 2, listed
     assert "may lack the newest acknowledged records" in listed.stdout
-    done = secured.recover("--lost", "1,2", "--yes")
+    done = secured.plugin("recover", "orders", "--lost", "1,2", "--yes")
     assert done.returncode == 0, done
 
     cluster.start(1, 2)
@@ -224,3 +226,12 @@ def test_the_command_recovers_a_cluster_with_tls_from_the_only_disk_left(secured
     found = consumer.consume(100, timeout=TIMEOUT_S)
     consumer.close()
     assert [message.value().decode() for message in found] == [str(i) for i in range(100)]
+
+
+def test_a_deleted_topic_is_restored_with_the_certificate_of_a_pod(secured: Secured) -> None:
+    admin = AdminClient(secured.settings())
+    admin.create_topics([NewTopic("bills", 1, replication_factor=3)])["bills"].result(TIMEOUT_S)
+    admin.delete_topics(["bills"])["bills"].result(TIMEOUT_S)
+    eventually(lambda: secured.cluster.get(1, "/v1/deleted_topics") or None, "the deletion")
+    done = secured.plugin("topics", "undelete", "bills", "--cluster", "orders")
+    assert (done.returncode, done.stdout) == (0, "topic bills is restored\n"), done

@@ -105,7 +105,7 @@ def test_a_deleted_topic_comes_back_with_the_position_of_its_group(small: Broker
     assert small.client.python(ORDERS, small.bootstrap, "write")
     assert "orders" in plugin(small.kubectl, "topics", small.name, "--deleted")
     restored = plugin(small.kubectl, "topics", "undelete", "orders")
-    assert "restored as topic orders" in " ".join(restored.split())
+    assert "topic orders is restored" in " ".join(restored.split())
     said = " ".join(plugin(small.kubectl, "explain", "group", "billing").split())
     assert "2 records are unread" in said, said
     assert small.client.python(ORDERS, small.bootstrap, "read") == ["second", "third"]

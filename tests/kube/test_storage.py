@@ -132,7 +132,7 @@ def test_a_volume_on_a_cordoned_node_is_replaced_once_a_user_approves_it(
         said = plugin(kubectl, "explain", cluster.name)
         assert "kubectl quorate unbind" in " ".join(said.split()), said
         began = time.monotonic()
-        plugin(kubectl, "unbind", cluster.name, "--node", str(lost))
+        plugin(kubectl, "unbind", cluster.name, "--broker", str(lost))
 
         def filled() -> bool:
             cluster.settled()

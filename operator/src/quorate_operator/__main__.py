@@ -28,7 +28,7 @@ from typing import Final, NoReturn
 
 import kopf
 
-from quorate_operator.cli.printing import prepare_output, printing
+from quorate_operator.cli.io_errors import reporting_io_errors
 from quorate_operator.clients import access
 from quorate_operator.clients.access import NoAccess
 from quorate_operator.clients.admin import HttpAdmin
@@ -59,8 +59,7 @@ RETRY_S: Final = 2.0
 
 
 def main() -> None:
-    prepare_output()
-    with printing("quorate-operator"):
+    with reporting_io_errors("quorate-operator"):
         if parser().parse_args().version:
             print(f"quorate-operator {importlib.metadata.version('quorate-operator')}")
             return

@@ -1,5 +1,6 @@
 """The parts of `quorate` that need no cluster: arguments, profiles, completion and output."""
 
+import io
 import pkgutil
 import re
 import shlex
@@ -8,7 +9,7 @@ import sys
 
 import pytest
 
-from quorate_broker.cli import output, parsing
+from quorate_broker.cli import local_broker, output, parsing
 from quorate_broker.cli.connection import broker_cluster, profile
 from quorate_broker.cli.connection.target import Address
 from quorate_broker.cli.grammar import index
@@ -183,3 +184,51 @@ def test_an_address_leads_to_the_pod_of_its_broker_in_any_pool() -> None:
 
 def test_a_small_size_does_not_look_like_zero():
     assert [*map(output.size, (0, 40, 1023, 1024))] == ["0 B", "40 B", "1023 B", "1.0 KiB"]
+
+
+def test_a_table_keeps_long_text_whole_and_interprets_no_markup(monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "20")
+    name = "[bold]:smile:[/] " + "é" * 5000
+    assert output.table([{"name": name, "n": 1}])[1] == f"{name}  1"
+
+
+def test_an_emoji_of_several_characters_takes_two_columns() -> None:
+    thumb = "\N{THUMBS UP SIGN}\N{EMOJI MODIFIER FITZPATRICK TYPE-4}"
+    assert output.table([{"name": thumb, "n": 1}])[1] == f"{thumb}    1"
+
+
+def test_a_plain_table_and_short_work_do_not_import_rich() -> None:
+    program = (
+        "import sys; from quorate_broker.cli import output, ready; "
+        "import quorate_broker.cli.commands.topics; output.table([{'name': 'a'}])\n"
+        "with output.progress() as report: report('')\n"
+        "print('rich' in sys.modules)"
+    )
+    assert subprocess.check_output([sys.executable, "-c", program]) == b"False\n"
+
+
+def test_progress_on_a_terminal_is_one_literal_line_that_is_erased(monkeypatch) -> None:
+    terminal = io.StringIO()
+    monkeypatch.setattr(terminal, "isatty", lambda: True)
+    monkeypatch.setattr(sys, "stderr", terminal)
+    monkeypatch.setattr(output, "PROGRESS_MS", 0)
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setenv("COLUMNS", "80")
+    with output.progress() as report:
+        report("[red]:smile:[/]\x1b[2J " + "long " * 50, 0.5)
+        shown = terminal.getvalue()
+    assert r"50% [red]:smile:[/]\x1b[2J long" in shown
+    assert "\N{BOX DRAWINGS HEAVY HORIZONTAL}" in shown
+    assert "\n" not in shown
+    assert terminal.getvalue().endswith("\x1b[2K")
+
+
+@pytest.mark.parametrize("name", local_broker.COMMANDS)
+def test_quorate_broker_passes_a_command_on_for_the_local_broker(quorate, name: str) -> None:
+    quorate("profiles save elsewhere --admin other.invalid")
+    words = [*name.split(), *(["orders"] if name.endswith("undelete") else [])]
+    command, chosen = local_broker.parse(words)
+    assert command is index.COMMANDS[name]
+    assert profile.resolve(chosen) == profile.Profile(admin="127.0.0.1:9644")
+    _, chosen = local_broker.parse([*words, "--profile=elsewhere"])
+    assert profile.resolve(chosen).admin == "other.invalid"

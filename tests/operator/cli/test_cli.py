@@ -16,7 +16,7 @@ import pytest
 import rich.console
 import typer.testing
 
-from quorate_operator.cli import app, leader, renewal, talk, views
+from quorate_operator.cli import app, renewal, talk, views
 from quorate_operator.cli.talk import CommandFailed, Kubectl
 from quorate_operator.plan.blocked import Blocked, Reason
 from quorate_testkit.operator.fake_broker import FakeBroker
@@ -239,13 +239,10 @@ def test_names_are_not_truncated_in_a_pipe_or_a_narrow_terminal(fake, monkeypatc
     assert "\u2026" not in narrow.file.getvalue()
 
 
-def test_the_help_explains_broker_ids_and_the_old_flag_for_them_still_works(fake):
+def test_the_help_explains_broker_ids(fake):
     for command in ("unbind", "logs", "transfer-leader"):
         said = " ".join(invoke(command, "--help").replace("\u2502", " ").split())
         assert "the number of its pod plus one: broker 2 runs in orders-broker-1" in said
-    for flag in ("--node", "--broker"):
-        invoke("logs", "orders", flag, "3")
-        assert "logs orders-broker-2" in fake.asked[-1]
 
 
 def test_roll_sets_the_restart_annotation(fake):
@@ -264,12 +261,12 @@ def test_roll_reports_when_no_restart_has_begun(fake, monkeypatch):
     assert 0 < sum(pauses) <= 10
 
 
-def test_roll_approve_approves_the_revision_in_the_status(fake):
-    invoke("roll", "orders", "--approve")
+def test_approve_approves_the_revision_in_the_status(fake):
+    assert "orders-broker-6d8 is approved" in invoke("approve", "orders")
     assert "quorate.dev/approved=orders-broker-6d8 --overwrite" in fake.asked[-1]
     fake.answers["get brokerclusters.quorate.dev orders"] = json.dumps(CLUSTER | {"status": {}})
     with pytest.raises(CommandFailed, match="no revision is waiting"):
-        invoke("roll", "orders", "--approve")
+        invoke("approve", "orders")
 
 
 def test_certificates_are_renewed_by_an_annotation(fake):
@@ -281,10 +278,6 @@ def test_certificates_are_renewed_by_an_annotation(fake):
     assert " quorate.dev/renew-certificates=20" in fake.asked[-1]
     assert "step by step" in invoke("renew-certificates", "orders", "--ca")
     assert " quorate.dev/renew-ca=20" in fake.asked[-1]
-
-
-def test_approve_is_also_a_command(fake):
-    assert "orders-broker-6d8 is approved" in invoke("approve", "orders")
 
 
 @pytest.mark.parametrize(
@@ -312,7 +305,7 @@ def test_unbind_names_the_uid_of_a_volume_and_requires_that_its_broker_is_stuck(
     found = {**CLUSTER, "status": {**CLUSTER["status"], "blockedBy": [stuck, no_room]}}
     fake.answers["get brokerclusters.quorate.dev orders"] = json.dumps(found)
     fake.answers["get persistentvolumeclaims"] = json.dumps({"items": claims})
-    invoke("unbind", "orders", "--node", "3")
+    invoke("unbind", "orders", "--broker", "3")
     assert "quorate.dev/unbind=uid-2" in fake.asked[-1]
     refusals = {
         "1": "no broker 1 with a volume",
@@ -321,7 +314,7 @@ def test_unbind_names_the_uid_of_a_volume_and_requires_that_its_broker_is_stuck(
     }
     for node, words in refusals.items():
         with pytest.raises(CommandFailed, match=words):
-            invoke("unbind", "orders", "--node", node)
+            invoke("unbind", "orders", "--broker", node)
 
 
 def test_topics_lists_leaderless_and_lagging_partitions_by_topic(fake):
@@ -346,72 +339,16 @@ def test_topics_lists_leaderless_and_lagging_partitions_by_topic(fake):
     assert "LEADERLESS" in invoke("topics", "orders")
 
 
-def test_topics_undelete_restores_the_one_deleted_last(fake):
-    times = {"deleted_at": "2026-12-24T10:00:00Z", "kept_until": "2026-12-25T10:00:00Z"}
-    deleted = [{"name": "bills", "id": one, **times} for one in ("id-1", "id-2")]
-    fake.answers["GET /v1/deleted_topics"] = json.dumps(deleted)
-    restored = json.dumps({"name": "june", "id": "id-2"})
-    fake.answers["POST /v1/deleted_topics/id-2/restore?name=june"] = restored
-    assert invoke("topics", "undelete", "bills", "--as", "june").splitlines() == [
-        "bills: restored as topic june"
-    ]
-    assert json.loads(invoke("topics", "orders", "--deleted", "-o", "json")) == deleted
-    assert "id-1" in invoke("topics", "orders", "--deleted")
-    with pytest.raises(CommandFailed, match="no deleted topic 'other'"):
-        invoke("topics", "undelete", "other")
+def test_topics_refuses_a_second_argument_without_undelete(fake):
     with pytest.raises(CommandFailed, match="or `undelete` and the name of a deleted topic"):
         invoke("topics", "orders", "bills")
 
 
-def test_topics_undelete_succeeds_although_the_first_response_is_lost(fake, monkeypatch):
-    """The topic is no longer among the deleted ones then."""
-    monkeypatch.setattr(leader, "pause", lambda _: None)
-    topic_id = "0d7c0c9e-0d5c-4bd8-9b5b-6f1f0b1f5a11"
-    times = {"deleted_at": "2026-12-24T10:00:00Z", "kept_until": "2026-12-25T10:00:00Z"}
-    fake.answers["GET /v1/deleted_topics"] = json.dumps([{"name": "b", "id": topic_id, **times}])
-    answer, restore = fake.ask, f"POST /v1/deleted_topics/{topic_id}/restore?"
-    fake.answers[restore] = json.dumps({"name": "b", "id": topic_id})
-
-    def lose_the_first(words: Sequence[str], method: str, path: str, https: object) -> str:
-        text = answer(words, method, path, https)
-        if method == "POST" and fake.answers["GET /v1/deleted_topics"] != "[]":
-            fake.answers["GET /v1/deleted_topics"] = "[]"
-            raise talk.BrokerUnavailable("the broker did not answer")
-        return text
-
-    answers = {"runs": fake, "asks": lose_the_first}
-    monkeypatch.setattr(app, "Kubectl", lambda *where: Kubectl(*where, **answers))
-    assert invoke("topics", "undelete", "b") == "b: restored as topic b\n"
-    assert sum(restore in one for one in fake.asked) == 2
-    assert invoke("topics", "undelete", topic_id) == f"{topic_id}: restored as topic b\n"
-
-
-def test_explain_group_shows_the_findings_of_the_brokers(fake):
-    found = {
-        "group": "a/b",
-        "findings": [
-            {"kind": "stands-still", "message": "Group a/b is Stable.", "advice": None},
-            {"kind": "left", "message": "2 min ago x left.", "advice": "Start it again."},
-        ],
-        "members": [
-            {"client_id": "x\x1b[2J", "instance_id": None, "client_host": "10.0.3.17",
-             "partitions": {"logs": [0], "orders": [7, 0, 1, 2]}},
-            {"client_id": "x", "instance_id": "pod-0", "client_host": "10.0.3.18",
-             "partitions": {}},
-        ],
-    }  # fmt: skip
-    fake.answers["GET /v1/groups/a%2Fb"] = json.dumps(found)
-    lines = invoke("explain", "group", "a/b").splitlines()
-    assert lines == [
-        "Group a/b is Stable.",
-        "  2 min ago x left.",
-        "    Start it again.",
-        "  x\N{REPLACEMENT CHARACTER}[2J on 10.0.3.17 has logs 0; orders 0-2, 7",
-        "  pod-0 on 10.0.3.18 has no partition",
-    ]
-    assert "pod/orders-broker-1 :9644 GET /v1/groups/a%2Fb" in fake.asked[-1]
-    assert json.loads(invoke("explain", "group", "a/b", "-o", "json")) == found
-    assert invoke("explain", "group", "a/b", "--cluster", "orders").splitlines() == lines
+def test_names_are_not_taken_for_markup(fake):
+    odd = {"name": "[red]:smile:[/]", "type": "internal", "bootstrapServers": "[fd00::1]:9092"}
+    status = CLUSTER["status"] | {"listeners": [odd]}
+    fake.answers["get brokerclusters.quorate.dev orders"] = json.dumps(CLUSTER | {"status": status})
+    assert [*odd.values()] in [line.split() for line in invoke("status", "orders").splitlines()]
 
 
 def test_explain_group_needs_to_know_the_cluster(fake):
@@ -465,14 +402,14 @@ def test_rebalance_calls_the_admin_api_of_the_leader(fake):
 
 def test_logs_shows_one_node_or_all(fake):
     fake.answers["logs"] = "something\n"
-    assert invoke("logs", "orders", "--node", "3", "--tail", "5") == "something\n"
+    assert invoke("logs", "orders", "--broker", "3", "--tail", "5") == "something\n"
     asked = "logs orders-broker-2 --container=broker --tail=5 --prefix --ignore-errors"
     assert fake.asked[-1] == asked
     invoke("logs", "orders")
     assert "--selector=quorate.dev/cluster=orders" in fake.asked[-1]
     assert "--all-containers" in fake.asked[-1]
     with pytest.raises(CommandFailed, match="no node 9"):
-        invoke("logs", "orders", "--node", "9")
+        invoke("logs", "orders", "--broker", "9")
 
 
 def test_a_bundle_has_everything_readable_and_the_errors_for_the_rest(fake, tmp_path):

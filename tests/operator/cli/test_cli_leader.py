@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -154,14 +153,12 @@ server.handle_request()
 
 @pytest.mark.parametrize(("status", "lasts"), [(503, False), (504, False), (400, True)])
 def test_an_error_of_a_broker_is_shown_as_its_message(
-    status: int, lasts: bool, monkeypatch: pytest.MonkeyPatch
+    status: int, lasts: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    start = subprocess.Popen
-
-    def forward(_: object, **options: Any) -> subprocess.Popen[str]:
-        return start([sys.executable, "-c", ANSWERS.format(status=status)], **options)
-
-    monkeypatch.setattr(subprocess, "Popen", forward)
+    program = tmp_path / "kubectl"
+    program.write_text(f"#!{sys.executable}{ANSWERS.format(status=status)}")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     with pytest.raises(CommandFailed) as failed:
         talk.ask([], "GET", "/v1/brokers")
     assert isinstance(failed.value, BrokerUnavailable) != lasts

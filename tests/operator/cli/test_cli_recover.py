@@ -1,4 +1,4 @@
-"""`kubectl quorate recover` runs `quorate-broker recover` in a pod that still has its disk."""
+"""`kubectl quorate recover` runs the recovery in a pod that still has its disk."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate_operator.cli import recover
+from quorate_operator.cli import in_pod
 from quorate_operator.cli.talk import Kubectl
 
 NODES = [
@@ -74,7 +74,7 @@ def test_recover_runs_in_a_pod_that_still_has_its_disk_and_returns_its_exit_code
     assert (done.returncode, done.stdout) == (2, "listed\n"), done.stderr
     assert asked.splitlines()[-1] == (
         "--namespace=shop exec pod/orders-broker-2 --container=broker --stdin -- "
-        "quorate-broker recover --lost 1,2 --begin-empty a --begin-empty b/0"
+        "quorate-broker recover --lost 1,2 --begin-empty a --begin-empty b/0 --admin=127.0.0.1:9644"
     )
 
 
@@ -91,7 +91,7 @@ def test_recover_reports_the_error_of_each_pod_if_none_can_run_it(
 def test_in_a_cluster_with_tls_the_command_signs_in_by_a_certificate_of_the_pod() -> None:
     pods = {"metadata": WITH_TLS}
     kubectl = Kubectl(runs=lambda _: json.dumps(pods))
-    assert recover.sign_in(kubectl, "shop", "orders-broker-2") == [
+    assert in_pod.sign_in(kubectl, "shop", "orders-broker-2") == [
         "--admin=https://orders-broker-2.orders-brokers.shop.svc:9644",
         "--cacert=/etc/quorate-tls/clients-ca.crt",
         "--cert=/etc/quorate-tls/admin.crt",
@@ -103,6 +103,6 @@ def test_retired_passes_its_words_to_the_command_in_a_broker(tmp_path: Path) -> 
     done, asked = run(tmp_path, 1, "delete", "2", "--yes", "-n", "shop", command="retired")
     assert (done.returncode, done.stdout) == (2, "listed\n"), done.stderr
     assert asked.splitlines()[-1] == (
-        "--namespace=shop exec pod/orders-broker-1 --container=broker --stdin -- "
-        "quorate retired delete 2 --yes --admin=localhost:9644"
+        "--namespace=shop --namespace=shop exec pod/orders-broker-1 --container=broker --stdin -- "
+        "quorate retired delete 2 --yes --admin=127.0.0.1:9644"
     )

@@ -1,5 +1,5 @@
-"""The commands of `kubectl quorate`. Each command reads resources, sets one annotation or field, or
-calls the Admin API.
+"""The commands of `kubectl quorate`. Each command reads resources, sets one annotation or field,
+calls the Admin API, or runs `quorate` in a broker's container.
 
 kubectl finds the plugin automatically if it is on the PATH as `kubectl-quorate`. To install shell
 completion, run `kubectl-quorate --install-completion`. Read next: `views.py`.
@@ -8,7 +8,6 @@ completion, run `kubectl-quorate --install-completion`. Read next: `views.py`.
 from __future__ import annotations
 
 import contextlib
-import functools
 import importlib.metadata
 import json
 import os
@@ -31,15 +30,13 @@ from quorate_operator.cli import (
     attendance,
     bundle,
     dashboard,
-    deleted_topics,
-    groups,
-    shared,
+    in_pod,
     unbinding,
     views,
 )
+from quorate_operator.cli.io_errors import reporting_io_errors
 from quorate_operator.cli.leader import call_leader
 from quorate_operator.cli.options import Context, Namespace
-from quorate_operator.cli.printing import prepare_output, printing
 from quorate_operator.cli.recover import recover
 from quorate_operator.cli.renewal import renew_certificates
 from quorate_operator.cli.retired import retired
@@ -103,7 +100,8 @@ def _console() -> Console:
     the default width of 80 columns.
     """
     system: Literal["auto"] | None = None if os.environ.get("NO_COLOR") else "auto"
-    return Console(color_system=system, width=None if sys.stdout.isatty() else PIPE_COLUMNS)
+    width = None if sys.stdout.isatty() else PIPE_COLUMNS
+    return Console(color_system=system, width=width, markup=False, emoji=False)
 
 
 def _show_version(wanted: bool) -> None:
@@ -201,15 +199,13 @@ def explain(  # noqa: PLR0913 - one parameter per command-line option
     """
     kubectl = Kubectl(namespace, context)
     if group:
-        if name != groups.WORD:
-            raise CommandFailed(groups.USAGE)
-        explained = call_leader(
-            kubectl,
-            groups.find_cluster_name(kubectl, cluster_name),
-            lambda where, pod: groups.fetch(kubectl, where, pod, group),
-        )
-        _show(output, explained, groups.text(explained))
-        return
+        if name != "group":
+            raise CommandFailed(
+                "explain takes the name of a BrokerCluster, or `group` and the name of a consumer "
+                "group"
+            )
+        words = ["explain", "group", f"--output={output}", "--", group]
+        in_pod.run_quorate(kubectl, kubectl.find_cluster_name(cluster_name), words)
     cluster = kubectl.cluster(name)
     problems, warning = _read_pod_problems(kubectl, name)
     if warning:
@@ -245,21 +241,16 @@ def topics(  # noqa: PLR0913 - one parameter per command-line option
     """
     kubectl = Kubectl(namespace, context)
     if topic:
-        if name != deleted_topics.WORD:
-            raise CommandFailed(deleted_topics.USAGE)
-        call = functools.partial(
-            call_leader, kubectl, groups.find_cluster_name(kubectl, cluster_name)
-        )
-        restored = deleted_topics.restore(kubectl, call, topic, new_name)
-        done = f"{topic}: restored as topic {restored['name']}"
-        _show(output, restored, Text("\n".join((done, *shared.describe_differences(restored)))))
-        return
+        if name != "undelete":
+            raise CommandFailed(
+                "topics takes the name of a BrokerCluster, or `undelete` and the name of a deleted "
+                "topic"
+            )
+        renaming = [f"--as={new_name}"] if new_name else []
+        words = ["topics", "undelete", f"--output={output}", *renaming, "--", topic]
+        in_pod.run_quorate(kubectl, kubectl.find_cluster_name(cluster_name), words)
     if deleted:
-        kept = call_leader(
-            kubectl, name, lambda where, pod: deleted_topics.fetch(kubectl, where, pod)
-        )
-        _show(output, kept, deleted_topics.table(kept))
-        return
+        in_pod.run_quorate(kubectl, name, ["topics", "deleted", f"--output={output}"])
 
     def list_partitions(where: str, pod: str) -> list[dict[str, Any]]:
         found: list[dict[str, Any]] = kubectl.admin(where, pod, "/v1/partitions")
@@ -274,16 +265,10 @@ def topics(  # noqa: PLR0913 - one parameter per command-line option
 @APP.command(epilog="Example: kubectl quorate roll orders")
 def roll(
     name: Name,
-    approve_it: Annotated[
-        bool, typer.Option("--approve", help="The same as the command approve.")
-    ] = False,
     namespace: Namespace = "",
     context: Context = "",
 ) -> None:
     """Restart all brokers one by one, with the same checks as for a change of the spec."""
-    if approve_it:
-        approve(name, namespace, context)
-        return
     kubectl = Kubectl(namespace, context)
     kubectl.annotate(name, RESTART_ANNOTATION, stamp(SystemClock().now()))
     if _wait_for_restart(kubectl, name):
@@ -323,7 +308,7 @@ def approve(name: Name, namespace: Namespace = "", context: Context = "") -> Non
 @APP.command(epilog="Example: kubectl quorate unbind orders --broker 3")
 def unbind(
     name: Name,
-    node: Annotated[int, typer.Option("--broker", "--node", help=f"Broker that cannot run. {IDS}")],
+    node: Annotated[int, typer.Option("--broker", help=f"Broker that cannot run. {IDS}")],
     namespace: Namespace = "",
     context: Context = "",
 ) -> None:
@@ -447,7 +432,6 @@ def logs(
         int,
         typer.Option(
             "--broker",
-            "--node",
             help=(
                 f"Node whose logs to print (default: all nodes). {IDS} The ids of flanking nodes"
                 " start at 101."
@@ -507,10 +491,9 @@ def bundle_command(
 
 def main() -> None:
     """Entry point: an error is printed as one sentence, without a traceback."""
-    prepare_output()
     if os.environ.get("NO_COLOR"):
         typer.rich_utils.COLOR_SYSTEM = None
-    with printing("kubectl-quorate"):
+    with reporting_io_errors("kubectl-quorate"):
         try:
             APP()
         except CommandFailed as error:

@@ -21,19 +21,17 @@ import socket
 import ssl
 import threading
 import webbrowser
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from typing import Final
 
 import typer
 
 from quorate_operator.cli import leader, talk
-from quorate_operator.cli.talk import BrokerUnavailable, CommandFailed, Https, Kubectl
+from quorate_operator.cli.port_forward import HOST, ForwardedPort, ForwardFailed, forward
+from quorate_operator.cli.talk import BrokerUnavailable, CommandFailed, Kubectl
 
-HOST: Final = "127.0.0.1"
 CHECK_INTERVAL_S: Final = 1.0
 CHECK_TIMEOUT_S: Final = 5.0
-FORWARD_TIMEOUT_S: Final = 15.0
-"""How long `kubectl port-forward` may take to open its port."""
 CHUNK_BYTES: Final = 64 * 1024
 READINESS_REQUEST: Final = (
     b"GET /v1/status/ready HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"
@@ -66,11 +64,19 @@ def run(kubectl: Kubectl, name: str, port: int, *, opens_browser: bool) -> None:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class _Https:
+    """How to verify a broker's certificate through a forwarded port."""
+
+    context: ssl.SSLContext
+    host: str
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class _Tunnel:
     """The local port of a running `kubectl port-forward`."""
 
     port: int
-    https: Https | None
+    https: _Https | None
 
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         if self.https is None:
@@ -138,8 +144,13 @@ class _Relay:
         """Relays connections until the broker fails, then closes them and raises
         BrokerUnavailable."""
         https = await asyncio.to_thread(self._find_https, pod)
-        async with _start_kubectl(self._kubectl.forward_arguments(self._namespace, pod)) as output:
-            tunnel = _Tunnel(await _read_port(output), https)
+        async with contextlib.AsyncExitStack() as stack:
+            arguments = self._kubectl.forward_arguments(self._namespace, pod)
+            try:
+                port = await stack.enter_async_context(forward(arguments))
+            except ForwardFailed as error:
+                raise talk.classify(str(error)) from None
+            tunnel = _Tunnel(port.number, https)
             await tunnel.check()
             self._report(pod, "connected")
             if self._announce is not None:
@@ -147,7 +158,7 @@ class _Relay:
                 self._announce = None
             try:
                 async with asyncio.TaskGroup() as group:
-                    group.create_task(_wait_for_exit(output))
+                    group.create_task(_fail_when_lost(port))
                     group.create_task(_keep_checking(tunnel))
                     while True:
                         client, _ = await asyncio.get_running_loop().sock_accept(listener)
@@ -155,7 +166,7 @@ class _Relay:
             except ExceptionGroup as failures:
                 raise failures.exceptions[0] from None
 
-    def _find_https(self, pod: str) -> Https | None:
+    def _find_https(self, pod: str) -> _Https | None:
         """Reads the CA each time, because the CA may be replaced while the command runs."""
         names = self._kubectl.find_tls(self._namespace, pod)
         if names is None:
@@ -168,7 +179,7 @@ class _Relay:
             raise talk.classify(
                 f"cannot read the cluster's CA from ConfigMap {names.trusted_ca}: {error}"
             ) from None
-        return Https(context, names.pod_host(pod))
+        return _Https(context, names.pod_host(pod))
 
     def _report(self, subject: str, message: str) -> None:
         """Prints a message, unless it repeats the previous message about this subject."""
@@ -177,36 +188,8 @@ class _Relay:
             typer.echo(f"{subject}: {message}", err=True)
 
 
-@contextlib.asynccontextmanager
-async def _start_kubectl(arguments: list[str]) -> AsyncIterator[asyncio.StreamReader]:
-    """Runs kubectl during the block, and yields its output."""
-    process = await asyncio.create_subprocess_exec(
-        "kubectl", *arguments, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
-    )
-    assert process.stdout is not None
-    try:
-        yield process.stdout
-    finally:
-        if not process.stdout.at_eof():
-            with contextlib.suppress(ProcessLookupError):
-                process.terminate()
-        await process.wait()
-
-
-async def _read_port(output: asyncio.StreamReader) -> int:
-    lines = []
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(FORWARD_TIMEOUT_S):
-            async for line in output:  # warnings may come first
-                lines.append(line.decode(errors="replace"))
-                if found := talk.FORWARDING.match(lines[-1]):
-                    return int(found[1])
-    raise talk.classify("".join(lines).strip() or "kubectl port-forward did not open a port")
-
-
-async def _wait_for_exit(output: asyncio.StreamReader) -> None:
-    """kubectl prints a line for each connection, and would block if nobody read its output."""
-    await _discard(output)
+async def _fail_when_lost(port: ForwardedPort) -> None:
+    await port.wait_until_lost()
     raise BrokerUnavailable("kubectl port-forward lost its connection")
 
 

@@ -1,25 +1,22 @@
 """`kubectl quorate recover`: recovers a cluster that has permanently lost a majority of its disks.
 
-The broker's own command, `quorate-broker recover`, does the work in the container of a surviving
-broker. This module only finds such a broker and attaches the terminal to it. The operator is not
-needed. Once the cluster runs again, the operator replaces the lost brokers as usual.
+`quorate recover` does the work in the container of a surviving broker. This module only finds such
+a broker and attaches the terminal to it. The operator is not needed. Once the cluster runs again,
+the operator replaces the lost brokers as usual.
 """
 
 from __future__ import annotations
 
-import subprocess
-import sys
-from collections.abc import Sequence
-from typing import Annotated, Any, Final, NoReturn
+from typing import Annotated, Any, Final
 
 import typer
 
-from quorate_operator import model
+from quorate_operator.cli import in_pod
 from quorate_operator.cli.options import Context, Namespace
-from quorate_operator.cli.talk import NO_KUBECTL, CommandFailed, Kubectl
-from quorate_operator.manifests import security
+from quorate_operator.cli.talk import CommandFailed, Kubectl
 
-CONTAINER: Final = "broker"
+COMMAND: Final = ("quorate-broker", "recover")
+"""It calls `quorate recover`, and exits with code 2 instead of 1 if the user does not confirm."""
 
 
 def recover(  # noqa: PLR0913 - one parameter per command-line option
@@ -55,49 +52,12 @@ def recover(  # noqa: PLR0913 - one parameter per command-line option
     where = cluster["metadata"]["namespace"]
     pod = _survivor(kubectl, cluster)
     command = [
-        "quorate-broker",
-        "recover",
-        *sign_in(kubectl, where, pod),
+        *COMMAND,
         *(["--lost", lost] if lost else []),
         *(word for one in begin_empty or () for word in ("--begin-empty", one)),
         *(["--yes"] if yes else []),
     ]
-    run_in_pod(context, where, pod, command)
-
-
-def run_in_pod(context: str, namespace: str, pod: str, command: Sequence[str]) -> NoReturn:
-    """Runs a command in a broker's container with this terminal, and exits with its exit code."""
-    is_terminal = sys.stdin.isatty() and sys.stdout.isatty()
-    words = [
-        "kubectl",
-        *([f"--context={context}"] if context else []),
-        f"--namespace={namespace}",
-        "exec",
-        f"pod/{pod}",
-        f"--container={CONTAINER}",
-        "--stdin",
-        *(["--tty"] if is_terminal else []),
-        "--",
-        *command,
-    ]
-    try:
-        code = subprocess.run(words, check=False).returncode
-    except FileNotFoundError:
-        raise CommandFailed(NO_KUBECTL) from None
-    raise typer.Exit(code)
-
-
-def sign_in(kubectl: Kubectl, namespace: str, pod: str) -> list[str]:
-    """Returns the TLS arguments of the command, which use the admin certificate in the pod."""
-    names = kubectl.find_tls(namespace, pod)
-    if names is None:
-        return []
-    return [
-        f"--admin=https://{names.pod_host(pod)}:{model.ADMIN_PORT}",
-        f"--cacert={security.DIR}/clients-ca.crt",
-        f"--cert={security.DIR}/admin.crt",
-        f"--cert-key={security.DIR}/admin.key",
-    ]
+    in_pod.run_with_input(kubectl, where, pod, command)
 
 
 def _survivor(kubectl: Kubectl, cluster: dict[str, Any]) -> str:

@@ -1,4 +1,4 @@
-"""`kubectl quorate retired`: runs `quorate retired` in a broker's container, as `recover` does.
+"""`kubectl quorate retired`: runs `quorate retired` in a broker's container.
 
 Any broker passes a request on to the broker that has the files.
 """
@@ -9,8 +9,7 @@ from typing import Annotated
 
 import typer
 
-from quorate_operator import model
-from quorate_operator.cli import recover
+from quorate_operator.cli import in_pod
 from quorate_operator.cli.leader import call_leader
 from quorate_operator.cli.options import Context, Namespace
 from quorate_operator.cli.talk import Kubectl
@@ -33,7 +32,4 @@ def retired(
         return where, pod
 
     where, pod = call_leader(kubectl, name, find_member)
-    address = recover.sign_in(kubectl, where, pod)
-    address = address or [f"--admin=localhost:{model.ADMIN_PORT}"]
-    command = ["quorate", "retired", *(words or ["list"]), *address]
-    recover.run_in_pod(context, where, pod, command)
+    in_pod.run_with_input(kubectl, where, pod, ["quorate", "retired", *(words or ["list"])])

@@ -1,27 +1,26 @@
 """Access to Kubernetes and the brokers through the user's own kubectl.
 
 The plugin has no Kubernetes client library or credentials of its own, so the context, namespace,
-plugins and proxies of the user's kubectl apply. It reaches the Admin API with
-`kubectl port-forward`. The connection then comes from inside the pod, so access is controlled by
-the user's RBAC permissions and not by NetworkPolicies. If the Admin API uses HTTPS, the plugin uses
-the operator's client certificate. The user then needs permission to read that certificate's Secret.
+plugins and proxies of the user's kubectl apply. It reaches the Admin API with the operator's HTTP
+client, through `kubectl port-forward`. The connection then comes from inside the pod, so access is
+controlled by the user's RBAC permissions and not by NetworkPolicies. If the Admin API uses HTTPS,
+the plugin uses the operator's client certificate. The user then needs permission to read that
+certificate's Secret.
 """
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import dataclasses
 import functools
-import http.client
 import json
-import re
-import socket
-import ssl
 import subprocess
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from quorate_operator import model
+from quorate_operator.cli import port_forward
 from quorate_operator.clients.certificates import create_context
 from quorate_operator.facts import Credentials
 from quorate_operator.names import ADMIN_PROTOCOL_ANNOTATION, CLUSTER_LABEL, Key, Names
@@ -29,9 +28,9 @@ from quorate_operator.names import ADMIN_PROTOCOL_ANNOTATION, CLUSTER_LABEL, Key
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Https:
-    """How to connect to a broker with TLS through a forwarded port."""
+    """How to authenticate to a broker with TLS through a forwarded port."""
 
-    context: ssl.SSLContext
+    credentials: Credentials = dataclasses.field(repr=False)
     host: str
     """The host name that the broker's certificate must contain."""
 
@@ -43,7 +42,8 @@ RESPONSE_TIMEOUT_S: Final = 30.0
 REFUSALS: Final = ("forbidden", "unauthorized", "must be logged in")
 RETRIABLE_STATUSES: Final = (429, 502, 503, 504)
 """The HTTP statuses that mean a temporary failure, such as a broker that is still starting."""
-FORWARDING: Final = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
+MAX_RESPONSE_BYTES: Final = 256 << 20
+"""Enough for the metrics of a broker, or for the list of all partitions."""
 NO_KUBECTL: Final = "kubectl is not on the PATH: install it, or add its directory to PATH"
 RESOURCE: Final = f"{model.PLURAL}.{model.GROUP}"
 MANAGER_FLAG: Final = "--field-manager=quorate-plugin"
@@ -74,24 +74,14 @@ def run(words: Sequence[str]) -> str:
 
 def ask(words: Sequence[str], method: str, path: str, https: Https | None = None) -> str:
     """Runs `kubectl port-forward` with the arguments `words`, and sends one request through it."""
-    process = subprocess.Popen(
-        ["kubectl", *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-    )
-    assert process.stdout is not None
-    with process.stdout as said:
-        try:
-            lines = []
-            for line in said:  # warnings may come first
-                found = FORWARDING.match(line)
-                if found:
-                    return _request(int(found[1]), method, path, https)
-                lines.append(line)
-            raise classify(
-                "".join(lines).strip() or "kubectl port-forward ended without opening a port"
-            )
-        finally:
-            process.terminate()
-            process.wait()
+    try:
+        status, text = asyncio.run(_request(words, method, path, https))
+    except port_forward.ForwardFailed as error:
+        raise classify(str(error)) from None
+    if status >= 300:
+        kind = BrokerUnavailable if status in RETRIABLE_STATUSES else CommandFailed
+        raise kind(f"the broker answered {method} {path} with status {status}: {_message(text)}")
+    return text
 
 
 def classify(message: str) -> CommandFailed:
@@ -101,38 +91,30 @@ def classify(message: str) -> CommandFailed:
     return CommandFailed(message) if lasts else BrokerUnavailable(message)
 
 
-class _Forwarded(http.client.HTTPConnection):
-    """HTTPS to a broker whose port is forwarded to this machine."""
+async def _request(
+    words: Sequence[str], method: str, path: str, https: Https | None
+) -> tuple[int, str]:
+    """Returns the status and the body. The operator's HTTP client is imported only here, because
+    most commands send no request."""
+    import aiohttp
 
-    def __init__(self, port: int, https: Https) -> None:
-        super().__init__("127.0.0.1", port, timeout=RESPONSE_TIMEOUT_S)
-        self._https = https
+    from quorate_operator.clients.brokers import Brokers, read_limited
 
-    def connect(self) -> None:
-        plain = socket.create_connection((self.host, self.port), RESPONSE_TIMEOUT_S)
-        self.sock = self._https.context.wrap_socket(plain, server_hostname=self._https.host)
-
-
-def _request(port: int, method: str, path: str, https: Https | None) -> str:
-    connection = (
-        _Forwarded(port, https)
-        if https
-        else http.client.HTTPConnection("127.0.0.1", port, timeout=RESPONSE_TIMEOUT_S)
-    )
-    try:
-        connection.request(method, path)
-        answer = connection.getresponse()
-        text = answer.read().decode()
-    except (OSError, http.client.HTTPException) as error:
-        raise BrokerUnavailable(f"the broker did not answer {method} {path}: {error!r}") from error
-    finally:
-        connection.close()
-    if answer.status >= 300:
-        kind = BrokerUnavailable if answer.status in RETRIABLE_STATUSES else CommandFailed
-        raise kind(
-            f"the broker answered {method} {path} with status {answer.status}: {_message(text)}"
-        )
-    return text
+    limit = aiohttp.ClientTimeout(connect=RESPONSE_TIMEOUT_S, sock_read=RESPONSE_TIMEOUT_S)
+    host = https.host if https else port_forward.HOST
+    async with port_forward.forward(words) as port, Brokers(port=port.number) as client:
+        if https:
+            client.addresses.add(host, port_forward.HOST, uses_https=True)
+            client.contexts.update(host.partition(".")[2], https.credentials)
+        try:
+            async with client.request(method, host, path, limit) as response:
+                body = await read_limited(response.content, MAX_RESPONSE_BYTES)
+        except (OSError, ValueError, aiohttp.ClientError) as error:
+            reason = str(error) or type(error).__name__
+            raise BrokerUnavailable(
+                f"the broker did not answer {method} {path}: {reason}"
+            ) from None
+    return response.status, body.decode(errors="replace")
 
 
 def _message(body: str) -> str:
@@ -162,6 +144,20 @@ class Kubectl:
     def clusters(self) -> list[Json]:
         found: list[Json] = json.loads(self("get", RESOURCE, "--output=json"))["items"]
         return found
+
+    def find_cluster_name(self, name: str) -> str:
+        """Returns `name`, or the name of the namespace's only cluster if `name` is empty."""
+        if name:
+            return name
+        names: list[str] = [one["metadata"]["name"] for one in self.clusters()]
+        if not names:
+            raise CommandFailed("the namespace has no BrokerCluster: add --namespace")
+        if len(names) > 1:
+            raise CommandFailed(
+                f"the namespace has {len(names)} BrokerClusters: name one of them with --cluster"
+                f" ({', '.join(names)})"
+            )
+        return names[0]
 
     def cluster(self, name: str) -> Json:
         found: Json = json.loads(self("get", RESOURCE, name, "--output=json"))
@@ -197,6 +193,16 @@ class Kubectl:
         forward = ("port-forward", "--address=127.0.0.1", f"pod/{pod}", f":{model.ADMIN_PORT}")
         return [*self._flags, f"--namespace={namespace}", *forward]
 
+    def exec_arguments(self, namespace: str, pod: str) -> list[str]:
+        """Returns kubectl's arguments that choose a broker's container for `kubectl exec`."""
+        return [
+            *self._flags,
+            f"--namespace={namespace}",
+            "exec",
+            f"pod/{pod}",
+            "--container=broker",
+        ]
+
     def _ask(self, namespace: str, pod: str, method: str, path: str) -> str:
         words = self.forward_arguments(namespace, pod)
         return self._asks(words, method, path, self._find_https(namespace, pod))
@@ -204,7 +210,7 @@ class Kubectl:
     def _find_https(self, namespace: str, pod: str) -> Https | None:
         """Returns the TLS settings for a broker, or None if it uses plain HTTP."""
         names = self.find_tls(namespace, pod)
-        return Https(self._load_context(names), names.pod_host(pod)) if names else None
+        return Https(self._read_credentials(names), names.pod_host(pod)) if names else None
 
     def find_tls(self, namespace: str, pod: str) -> Names | None:
         """Returns the object names of the pod's cluster, or None if the pod's Admin API uses
@@ -220,7 +226,7 @@ class Kubectl:
         return Names(Key(namespace, metadata["labels"][CLUSTER_LABEL]))
 
     @functools.cache  # noqa: B019 - each process has only one instance
-    def _load_context(self, names: Names) -> ssl.SSLContext:
+    def _read_credentials(self, names: Names) -> Credentials:
         secret = names.operator_certificate
         namespace = names.key.namespace
         try:
@@ -229,10 +235,12 @@ class Kubectl:
                 name: base64.b64decode(value).decode("ascii")
                 for name, value in json.loads(text)["data"].items()
             }
-            return create_context(Credentials(data["tls.crt"], data["tls.key"], data["ca.crt"]))
+            credentials = Credentials(data["tls.crt"], data["tls.key"], data["ca.crt"])
+            create_context(credentials)  # raises ValueError if TLS cannot use them
         except (CommandFailed, KeyError, ValueError) as error:
             raise CommandFailed(
                 f"The brokers of {names.key} require authentication, and the client certificate "
                 f"is not available: {error}\nAsk for permission to read Secret {secret} in "
                 f"namespace {namespace}."
             ) from None
+        return credentials

@@ -8,7 +8,8 @@ This module does no I/O.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import itertools
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from rich import box
@@ -16,7 +17,6 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from quorate_operator.cli import shared
 from quorate_operator.manifests import parsing
 from quorate_operator.plan.status import summary
 
@@ -33,6 +33,7 @@ WARNINGS = (
     "Paused",
     "ConsentGiven",
 )
+SEVERITY_LABELS = {"risk": "Warning: ", "note": "Note: "}
 
 
 def conditions(cluster: Json) -> dict[str, Json]:
@@ -40,8 +41,7 @@ def conditions(cluster: Json) -> dict[str, Json]:
 
 
 def word(cluster: Json) -> str:
-    """Returns `status.summary`. If an older operator did not write that field, the summary is
-    derived from the conditions."""
+    """Returns `status.summary`, or derives it from the conditions while that field is unset."""
     found = conditions(cluster)
     asleep = found.get("Ready", {}).get("reason") == "Hibernated"
     states = {kind: one["status"] for kind, one in found.items()}
@@ -177,19 +177,35 @@ def _pools(cluster: Json) -> list[Table]:
 
 
 def _diagnosis(found: Json) -> list[Text]:
-    """Shows the brokers' findings, which include the single points of failure and the balancer's
-    problems. Older brokers report only those two."""
-    points = found["single points of failure"]
-    balancer = found["balancer"]
-    if found["findings"] is None:
-        lines = [Text(f"  {one['message']}", "yellow") for one in points or ()]
-    else:
-        lines = [Text(*one) for one in shared.describe_diagnosis(found["findings"])]
-        balancer = balancer and balancer | {"problems": ()}
-    if points == [] and found["state"] == "healthy":
+    """Shows the brokers' findings and the balancer's work, as the operator has stored them in the
+    status. The findings include the single points of failure and the balancer's problems."""
+    lines = list(_findings(found["findings"] or []))
+    if found["single points of failure"] == [] and found["state"] == "healthy":
         lines.append(Text("  The cluster has no single point of failure.", "green"))
-    work = shared.describe_balancer(balancer) if balancer else ()
-    return lines + [Text(f"  {one.text}", one.style) for one in work]
+    if balancer := found["balancer"]:
+        lines += _balancer(balancer)
+    return lines
+
+
+def _findings(findings: list[Json]) -> Iterator[Text]:
+    """Shows the findings. Neighbours that have the same steps share one list of them."""
+    for steps, similar in itertools.groupby(findings, _list_steps):
+        for finding in similar:
+            label = SEVERITY_LABELS.get(finding["severity"], "")
+            yield Text(f"  {label}{finding['message']}")
+        yield from (Text(f"    {step}", "yellow") for step in steps)
+
+
+def _list_steps(finding: Json) -> list[str]:
+    return [step["text"] for step in finding["steps"]]
+
+
+def _balancer(balancer: Json) -> Iterator[Text]:
+    yield Text(f"  The balancer's mode is {balancer['mode']}.")
+    if pause := balancer.get("paused"):
+        yield Text(f"    paused: {pause}")
+    move = "    {state}: move {topic}/{partition} from brokers {before} to {after}. {reason}"
+    yield from (Text(move.format_map(one)) for one in balancer.get("moves", ()))
 
 
 def _backups(reported: Json) -> list[Table]:
@@ -347,19 +363,20 @@ def explanation_text(name: str, found: Json) -> RenderableType:
 
 def topics(partitions: list[Json]) -> list[Json]:
     """Aggregates partitions into one row per topic, with counts of unhealthy partitions."""
-    found: dict[str, list[shared.Replicas]] = {}
+    by_topic: dict[str, list[Json]] = {}
     for partition in partitions:
         if partition["ns"] == "kafka":
-            counts = len(partition["replicas"]), len(partition["in_sync_replicas"])
-            found.setdefault(partition["topic"], []).append(
-                shared.Replicas(partition["leader_id"], *counts)
-            )
-    rows: list[Json] = [
-        {"topic": name, **shared.summarize_topic(found[name])} for name in sorted(found)
+            by_topic.setdefault(partition["topic"], []).append(partition)
+    return [
+        {
+            "topic": name,
+            "partitions": len(own),
+            "replicas": max(len(one["replicas"]) for one in own),
+            "leaderless": sum(one["leader_id"] < 0 for one in own),
+            "behind": sum(len(one["in_sync_replicas"]) < len(one["replicas"]) for one in own),
+        }
+        for name, own in sorted(by_topic.items())
     ]
-    for row in rows:
-        row["behind"] = row.pop("under_replicated")
-    return rows
 
 
 def topics_table(rows: list[Json]) -> RenderableType:

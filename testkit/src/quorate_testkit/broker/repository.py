@@ -126,6 +126,13 @@ def find_line(revision: str, pattern: str, path: str) -> str:
     return _git("grep", "-h", pattern, revision, "--", f":/{path}").decode().splitlines()[0]
 
 
+def read_files(revision: str, path: str, folder: pathlib.Path) -> dict[str, str]:
+    """The text of each file at or below `path` in that commit, which is extracted into `folder`."""
+    extracted = _extract(revision, path, folder)
+    files = [one for one in (extracted, *sorted(extracted.rglob("*"))) if one.is_file()]
+    return {str(one.relative_to(folder)): one.read_text(errors="replace") for one in files}
+
+
 def _extract_once(revision: str) -> pathlib.Path:
     _require(revision)
     tree = _git("rev-parse", f"{revision}:{SOURCE}").decode().strip()
