@@ -67,6 +67,16 @@ def joined(parts: Any) -> JoinedView:
     return JoinedView(**given | {"parts": parts, "health": scan_of(parts)})
 
 
+def reconciler_of(parts: Any) -> MembershipReconciler:
+    return MembershipReconciler(
+        controller=parts.controller,
+        replica_manager=parts.replica_manager,
+        peers=parts.peers,
+        clock=parts.clock,
+        report=lambda *_: None,
+    )
+
+
 def view() -> NodeView:
     listener = 'listeners=[{name="plain", host="127.0.0.1", port=1, authentication="none"}]'
     settings = config.load(None, {}, ["node.id=1", "seeds=1@127.0.0.1:1", listener])
@@ -108,7 +118,7 @@ def test_memberships_of_a_thousand_partitions_are_reconciled_less_than_twice_a_s
     monkeypatch.setattr(asyncio, "sleep", once)
     parts = parts_of(1_000)
     parts.replica_manager.scheduler = ImmediateScheduler()
-    membership_reconciler = MembershipReconciler(parts)
+    membership_reconciler = reconciler_of(parts)
     membership_reconciler.trigger()
     with contextlib.suppress(asyncio.CancelledError):
         asyncio.run(membership_reconciler.run())
@@ -251,7 +261,7 @@ def test_the_health_scan_skips_a_large_topic_only_while_nothing_changes(monkeypa
 async def test_the_scans_of_many_partitions_take_several_passes() -> None:
     parts = parts_of(20_000)
     parts.replica_manager.peek = lambda *_: None
-    reconciler = MembershipReconciler(parts)
+    reconciler = reconciler_of(parts)
     for number in range(3_000):
         created = records.TopicCreated(str(uuid.uuid4()), f"t{number}", ((ONE,),), {}, False)
         parts.controller.image.apply(created)

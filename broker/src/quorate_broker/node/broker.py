@@ -9,12 +9,11 @@
 `main.Node` creates the `Broker` after joining a cluster, and forwards the messages of other brokers
 to it. The broker is built in two stages. First, `LocalReplicas` opens this broker's replica of the
 metadata group, the Raft group that stores the cluster metadata. Then all other components are
-built. Read next: `local_replicas` and `metadata.controller`.
+built. Read next: `local_replicas`, `metadata.controller`, and `ticker` for the periodic work.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import uuid
 
@@ -30,6 +29,7 @@ from quorate_broker.interfaces.kafka.response_memory import ResponseMemory
 from quorate_broker.node.features import Features
 from quorate_broker.node.local_replicas import LocalReplicas
 from quorate_broker.node.recovery import Recovery
+from quorate_broker.node.ticker import Ticker
 from quorate_broker.runtime import loop_watch, memory_watch
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
@@ -44,7 +44,6 @@ from quorate_broker.runtime.maintenance.deleted_topics import DeletedTopicFiles
 from quorate_broker.runtime.maintenance.log_maintenance import LogMaintenance
 from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
-from quorate_broker.runtime.membership import conflicts, copies
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.membership.gossip import GossipService
@@ -54,17 +53,14 @@ from quorate_broker.runtime.membership.proxy_addresses import ProxyAddresses
 from quorate_broker.runtime.membership.reassignment_progress import ReassignmentProgress
 from quorate_broker.runtime.membership.refilling import Refill
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
-from quorate_broker.runtime.metadata.fence import Fence
 from quorate_broker.runtime.replicas.fitness import Ranking
 from quorate_broker.runtime.replicas.hand_over import HandOver
 from quorate_broker.runtime.replicas.leader_balancer import LeaderBalancer
-from quorate_broker.runtime.replicas.liveness import Liveness
 from quorate_broker.runtime.replicas.partition_health import HealthScan
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, group_names
 from quorate_broker.runtime.replicas.replica_removal import ReplicaRemoval
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.runtime.security.users import Users
-from quorate_broker.runtime.storage.slow_disk import StallWatch
 
 log = logging.getLogger("quorate_broker.node.broker")
 
@@ -87,7 +83,7 @@ class Broker:
         broker.parts.controller.on_leading(broker._became_controller)
         resources.peers.route_around(METADATA_GROUP, broker._route_changed)
         resources.view.join(broker._build_view())
-        if broker._alive_brokers() != [resources.peers.me.node_id]:
+        if broker._ticker.list_alive() != [resources.peers.me.node_id]:
             broker._hasten_first_election()
         return broker
 
@@ -163,7 +159,13 @@ class Broker:
         self._dns = DnsReadiness(
             controller.image, peers, clock, environment.resolves, self._view.has_java_clients
         )
-        self._membership_reconciler = MembershipReconciler(parts, replicas.events.replicas_changed)
+        self._membership_reconciler = MembershipReconciler(
+            controller=controller,
+            replica_manager=manager,
+            peers=peers,
+            clock=clock,
+            report=replicas.events.replicas_changed,
+        )
         self._peer_addresses = PeerAddresses(peers, resources.cluster_memory.known.seeds)
         ranking = Ranking(controller.image, leaders, peers.alive, self._dns.is_resolvable)
         self._hand_over = HandOver(peers.me.node_id, manager, ranking, clock)
@@ -175,6 +177,15 @@ class Broker:
         reports = resources.progress_reports
         self._gossip = GossipService(
             manager, peers, leaders, clock, flanking, refresh, parts.conditions, address, reports
+        )
+        self._ticker = Ticker(
+            resources=resources,
+            replicas=replicas,
+            parts=parts,
+            context=self.context,
+            reconciler=self.replica_reconciler,
+            flanking_nodes=flanking,
+            gossip=self._gossip,
         )
         self.config_publisher = ConfigPublisher(
             parts, disks, environment.disk, datadir, self._gossip.send_config_status
@@ -253,7 +264,7 @@ class Broker:
         self._log_maintenance.leftovers.renew_journal = group_commit.renew_files
         storage = Storage(self.disk_space, resources.ballast, resources.timer, group_commit)
         self.data_path = DataPath(self.parts, self.context, storage, extension)
-        self._replicas.manager.lending = self.data_path
+        self._replicas.manager.start_lending(self.data_path)
         return self.data_path
 
     def background_tasks(self) -> Tasks:
@@ -270,7 +281,7 @@ class Broker:
             | ({"memory": self._watch_memory()} if owns_process else {})
             | {name: task for one in self.features for name, task in one.tasks().items()}
             | {
-                "ticker": self._tick(),
+                "ticker": self._ticker.run(),
                 "event loop": loop_watch.run(parts.conditions, changes, lambda: self._view.serving),
                 "cluster memory": self._remember_cluster(),
                 "replicas": self.replica_reconciler.run(),
@@ -310,64 +321,6 @@ class Broker:
         watch = memory_watch.MemoryWatch(parts.memory, self.context.memory_uses, parts.conditions)
         await watch.run(limit_buffers)
 
-    async def _tick(self) -> None:
-        """Run the broker's periodic work. Partitions have their own timers."""
-        alive: list[int] = []
-        parts = self.parts
-        scheduler = parts.replica_manager.scheduler
-        liveness = Liveness(scheduler, parts.peers, parts.leaders, parts.conditions, parts.settings)
-        fence = Fence(
-            parts.controller,
-            parts.leaders,
-            parts.conditions,
-            parts.dynamic_config,
-            self._clock.monotonic_ms(),
-        )
-        stalls = StallWatch(self.parts.disks, scheduler.health, self._clock.monotonic_ms())
-        wrong_clocks: list[int] = []
-        if (collector := self._resources.environment.collector) is not None:
-            collector.follow_work()
-        while True:
-            now_ms = self._clock.monotonic_ms()
-            liveness.tick(now_ms)
-            fence.tick(now_ms, self._view.servers)
-            if collector is not None:
-                collector.review(scheduler.replica_count, now_ms, self._count_client_bytes)
-            if self._view.serving and self.replica_reconciler.has_tried_all:
-                self.parts.leaders.starting.discard(self._peers.me.node_id)
-            before = alive
-            alive = self._alive_brokers()
-            self.context.metadata_cache.brokers.record(alive, now_ms)
-            self._replicas.events.tick(now_ms)
-            self._replicas.slow_disk.tick(now_ms)
-            stalls.tick(now_ms)
-            # No callback reports that a broker has timed out, so poll for changes here.
-            if alive != before:
-                self._replicas.events.brokers_changed(before, alive)
-                self.timeline.brokers_changed(before, alive)
-                self._wake_groups_led_by(set(before) - set(alive))
-            if self.parts.drop_report.tick(now_ms):
-                self._view.refresh_soon()
-            if wrong_clocks != (found := self._clock.find_wrong(self._peers.me.node_id, alive)):
-                wrong_clocks = found
-                self._view.refresh_soon()
-            self._report_conflicts()
-            self.flanking_nodes.tick(now_ms)
-            self._gossip.tick(now_ms)
-            self.parts.leaders.changes.notify()
-            self.parts.controller.changes.notify()
-            await asyncio.sleep(liveness.interval_ms / 1000)
-            self._record_delay(now_ms + liveness.interval_ms)
-
-    def _count_client_bytes(self) -> int:
-        kinds = self.context.memory_uses.divide(0)
-        return sum(kinds.values()) - kinds[memory_watch.REQUESTS] - kinds[memory_watch.RESPONSES]
-
-    def _report_conflicts(self) -> None:
-        members = self._resources.cluster_memory.known.members
-        conflicts.report(self._peers.list_conflicts(), members, self._view.conditions)
-        copies.report_unconfirmed(self._resources.datadir, self.parts)
-
     async def _forecast_disk(self) -> None:
         if self._resources.settings.pod_info_dir:  # only the operator uses the forecast
             changed = self._view.refresh_soon
@@ -378,17 +331,8 @@ class Broker:
         is_behind = any(one.behind for one in self._view.overview().members if one.node_id == me)
         return is_behind or self.disk_space.has_copies() or not self._view.serving
 
-    def _record_delay(self, due_ms: int) -> None:
-        now_ms = self._clock.monotonic_ms()
-        self._replicas.manager.health.record_delay(now_ms - due_ms, now_ms)
-
     def _takes_topics(self, node_id: int) -> bool:
         return self._peers.alive(node_id) and not self.features.balancing.avoids(node_id)
-
-    def _alive_brokers(self) -> list[int]:
-        seeds = {seed.node_id for seed in self._resources.settings.seeds}
-        known = seeds.union(self.parts.controller.image.brokers)
-        return sorted(each for each in known if self._peers.alive(each))
 
     # -- reacting to changes
 
@@ -552,8 +496,3 @@ class Broker:
         metadata = self.parts.controller.partition
         if 0 < metadata.state.term == self._first_term:
             metadata.start_timer(is_preferred=True)
-
-    def _wake_groups_led_by(self, node_ids: set[int]) -> None:
-        for node_id in sorted(node_ids):
-            self._replicas.manager.peer_timed_out(node_id)
-        self._view.refresh_soon()

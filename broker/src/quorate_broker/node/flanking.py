@@ -103,8 +103,6 @@ class FlankingNode:
         self.registered = False
         self._own_settings = settings
         self._refusals = Refusals(clock)
-        self._may_report_refusals = False
-        """Whether the broker that answered last accepts them. Older ones refuse unknown fields."""
         self._limit_bodies: Callable[[int], None] = lambda max_bytes: None
         self._clock = clock
         self._started_ms = clock.monotonic_ms()
@@ -251,7 +249,6 @@ class FlankingNode:
                 **found.get("proxy_settings", {}),
             )
             self._limit_bodies(self.settings.proxy_request_max_bytes)
-            self._may_report_refusals = "proxy_settings" in found
 
     def _make_sign_in(self) -> SignIn | None:
         """Create the authenticator of HTTP clients, or return None if the brokers have no SASL.
@@ -330,9 +327,8 @@ class FlankingNode:
             "version": self.version,
             "proxy": self._proxy_address(),
         }
-        if self._may_report_refusals and (topics := self._refusals.describe_recent()):
+        if topics := self._refusals.describe_recent():
             body["refused_topics"] = topics[:MAX_REASON_LENGTH]
-        self._may_report_refusals = False
         return await self._request("PUT", session, json=body)
 
     async def _report_processors(self, session: aiohttp.ClientSession) -> None:

@@ -322,8 +322,14 @@ def test_a_broker_that_is_missing_in_metadata_reports_its_address_by_gossip() ->
 # members
 
 
+def reconciler_of(node: Any) -> MembershipReconciler:
+    return MembershipReconciler(
+        controller=node, replica_manager=node, peers=node, clock=node, report=lambda *_: None
+    )
+
+
 def steered(node: Node) -> None:
-    asyncio.run(MembershipReconciler(node.parts)._reconcile())
+    asyncio.run(reconciler_of(node)._reconcile())
 
 
 def moving(node: Node, *replicas: int) -> Partition:
@@ -352,7 +358,7 @@ def test_a_group_that_reached_its_target_gets_it_once_in_each_term() -> None:
     node = Node()
     node.do(commands.CreateTopics((commands.NewTopic("t"),)))
     partition = node.partitions[TOPIC, 0] = Partition()
-    membership_reconciler = MembershipReconciler(node.parts)
+    membership_reconciler = reconciler_of(node)
     for epoch, times in ((3, 1), (3, 1), (4, 2), (4, 2)):
         partition.state.term = epoch
         asyncio.run(membership_reconciler._reconcile())

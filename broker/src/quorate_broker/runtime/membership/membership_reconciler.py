@@ -23,6 +23,7 @@ import asyncio
 import logging
 import uuid
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image, PartitionInfo
@@ -30,9 +31,12 @@ from quorate_broker.core.metadata.membership import voters
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.messages import Peer
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime import scan_interval
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import pacing, waiting
+from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import KafkaError
 
 log = logging.getLogger("quorate_broker.node.membership.membership_reconciler")
@@ -51,17 +55,18 @@ _Arrivals = dict[commands.Settled, tuple[str, list[int], list[int]]]
 Moved = Callable[[str, Iterable[int], Iterable[int]], None]
 
 
-def _ignore_move(group: str, before: Iterable[int], after: Iterable[int]) -> None:
-    pass
-
-
+@dataclass(eq=False, kw_only=True)
 class MembershipReconciler:
     """Reconciles the members of the groups that this broker leads. `run` is the background task."""
 
-    def __init__(self, parts: BrokerComponents, report: Moved = _ignore_move) -> None:
-        """`report` is called for each group that has reached its target."""
-        self._parts = parts
-        self._report = report
+    controller: Controller
+    replica_manager: ReplicaManager
+    peers: Peers
+    clock: Clock
+    report: Moved
+    """Called for each group that has reached its target."""
+
+    def __post_init__(self) -> None:
         self._triggered = asyncio.Event()
         self._busy = False
         self._is_spread = True
@@ -77,7 +82,7 @@ class MembershipReconciler:
         self._triggered.set()
 
     async def run(self) -> None:
-        scheduler = self._parts.replica_manager.scheduler
+        scheduler = self.replica_manager.scheduler
         while True:
             is_waiting = not self._is_spread or self._lingering_since_ms is not None
             idle_s = WAITING_INTERVAL_S if is_waiting else None
@@ -89,13 +94,13 @@ class MembershipReconciler:
             except KafkaError as error:
                 self._busy = True
                 log.info("Could not commit the progress of reassignments, retrying: %s", error)
-            image = self._parts.controller.image
+            image = self.controller.image
             await asyncio.sleep(
                 scan_interval.scan_interval_s(image.partition_count, SCAN_US_PER_PARTITION)
             )
 
     async def _reconcile(self) -> None:
-        controller = self._parts.controller
+        controller = self.controller
         if not controller.caught_up:
             self._busy = self._reconcile_metadata_group() or True
             return
@@ -105,7 +110,7 @@ class MembershipReconciler:
         if settled:
             await self._command(commands.SettlePartitions(tuple(settled)))
             for group, before, after in settled.values():
-                self._report(group, before, after)
+                self.report(group, before, after)
         self._time_lingering(controller.image)
         is_removing = controller.leads and controller.image.draining
         if is_removing and not await self._linger(controller.image):
@@ -113,11 +118,11 @@ class MembershipReconciler:
             await self._remove_drained(controller.image)
 
     async def _command(self, command: commands.Command[object]) -> None:
-        await self._parts.controller.command(command, self._parts.peers)
+        await self.controller.command(command)
 
     def _reconcile_metadata_group(self) -> bool:
         """Apply the metadata group's target. Returns whether a change is still in progress."""
-        controller = self._parts.controller
+        controller = self.controller
         image = controller.image
         self._is_spread = True
         if not controller.leads or not image.cluster_id:
@@ -129,18 +134,17 @@ class MembershipReconciler:
         self._is_spread = seats.is_spread(chosen)
         # Another target would make Raft revert a change that is in its joint configuration.
         if not present.joint and to_peers(chosen) == set(present.voters):
-            chosen = seats.improve(chosen, self._parts.peers.me.node_id)
+            chosen = seats.improve(chosen, self.peers.me.node_id)
         others = [one for one in image.members if not one.is_given_up and one not in chosen]
         return not self._set_members(controller.partition, chosen, others)
 
     def _keeps_up(self, member: Member) -> bool:
-        parts = self._parts
         peer = Peer(member.node_id, member.incarnation)
-        if peer == parts.peers.me:
+        if peer == self.peers.me:
             return True
-        _, caught_up_ms = parts.controller.partition.state.contact_with(peer)
-        is_recent = parts.clock.monotonic_ms() - caught_up_ms <= KEEPS_UP_MS
-        return is_recent and parts.peers.alive(member.node_id)
+        _, caught_up_ms = self.controller.partition.state.contact_with(peer)
+        is_recent = self.clock.monotonic_ms() - caught_up_ms <= KEEPS_UP_MS
+        return is_recent and self.peers.alive(member.node_id)
 
     async def _reconcile_partitions(self, image: Image) -> tuple[_Arrivals, bool]:
         """Return the groups that have reached their target, and whether others are still moving."""
@@ -149,7 +153,7 @@ class MembershipReconciler:
         self._settled = {}
         moving = False
         async for topic, listed in pacing.paced(image.list_partitions()):
-            partition = self._parts.replica_manager.peek(topic.id, listed.index)
+            partition = self.replica_manager.peek(topic.id, listed.index)
             if partition is None or not partition.is_leader:
                 continue
             if (now := image.topics_by_id.get(topic.id)) is None:  # deleted during a pause
@@ -179,21 +183,21 @@ class MembershipReconciler:
         if not image.departures or voters.is_moving_data(image, voters.list_drained(image)):
             self._lingering_since_ms = None
         elif self._lingering_since_ms is None:
-            self._lingering_since_ms = self._parts.clock.monotonic_ms()
+            self._lingering_since_ms = self.clock.monotonic_ms()
 
     async def _linger(self, image: Image) -> bool:
         """End the planned departures whose time is over. Returns whether all leaving brokers are
         empty, and have to stay."""
         if self._lingering_since_ms is None:
             return False
-        waited_ms = self._parts.clock.monotonic_ms() - self._lingering_since_ms
+        waited_ms = self.clock.monotonic_ms() - self._lingering_since_ms
         for node_id, linger_ms in image.departures.items():
             if waited_ms >= linger_ms and node_id in image.draining:
                 await self._command(commands.PlanDeparture(node_id, None))
         return image.draining <= image.departures.keys()
 
     async def _remove_drained(self, image: Image) -> None:
-        state = self._parts.controller.partition.state
+        state = self.controller.partition.state
         for member in voters.list_drained(image):
             node_id = member.node_id
             if node_id in image.departures:

@@ -5,10 +5,10 @@ address only when the seed registers a new one. An older address in the metadata
 belong to the cluster of which this one is a copy. A seed that has been decommissioned is no longer
 contacted.
 
-Brokers up to version 0.5.0 announce their addresses only in gossip, not in the handshake. Such an
-address is used if its broker is not in the local metadata yet. This matters when the cluster
-leader has joined recently. This broker can catch up only if it replies to the leader. Replies use a
-connection that this broker opens, so it needs the leader's address first. Read next:
+A broker that has connected before it knew its cluster has announced its address only in gossip.
+Such an address is used if its broker is not in the local metadata yet. This matters when the
+cluster leader has joined recently. This broker can catch up only if it replies to the leader.
+Replies use a connection that this broker opens, so it needs the leader's address first. Read next:
 `net.peers.peers`.
 """
 

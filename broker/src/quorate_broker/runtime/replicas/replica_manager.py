@@ -191,6 +191,12 @@ class ReplicaManager:
 
     # -- looking up
 
+    def start_lending(self, lending: Lending) -> None:
+        """Offer the replicas to the native data path from now on. That path is built later than
+        the manager, because it needs the metadata."""
+        assert self.lending is None, "a broker has one data path"
+        self.lending = lending
+
     @property
     def clock(self) -> Clock:
         return self._parts.clock

@@ -94,3 +94,12 @@ async def test_a_request_of_another_type_is_refused():
     with pytest.raises(KafkaError) as refused:
         await local.ask(1, Method[str, int]("double"), "text")
     assert refused.value.code is ErrorCode.INVALID_REQUEST
+
+
+async def test_a_value_that_the_handler_cannot_parse_is_an_invalid_request():
+    (local, remote), _ = connect(2)
+    parse = Method[str, int]("parse")
+    remote.handle(parse, int)
+    with pytest.raises(KafkaError, match="'parse' is invalid") as refused:
+        await local.ask(1, parse, "text")
+    assert refused.value.code is ErrorCode.INVALID_REQUEST
