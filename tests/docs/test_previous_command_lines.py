@@ -15,6 +15,7 @@ import typer
 
 from quorate_broker import __main__ as node_commands
 from quorate_broker.cli import local_broker, parsing
+from quorate_broker.cli.grammar import index
 from quorate_operator.cli.app import APP
 from quorate_testkit.broker import repository
 
@@ -22,7 +23,7 @@ PLACES = ("README.md", "docs", "examples", "charts", "broker/src", "operator/src
 PROGRAM = r"(?:kubectl[ -]quorate|quorate-broker|quorate)"
 BLOCK = re.compile(r"^ *```bash\n(.*?)```", re.MULTILINE | re.DOTALL)
 WHOLE_LINE = re.compile(rf"(?:^|\| |\$\(|&& ) *(?:\S*/bin/)?({PROGRAM} .*)", re.MULTILINE)
-MENTION = re.compile(rf"`({PROGRAM} [^`\"]+)`|(kubectl quorate [a-z][a-z-]+)")
+MENTION = re.compile(rf"`({PROGRAM} [a-z-][^`\"]*)`|(kubectl quorate [a-z][a-z-]+)")
 SHELL_OPERATORS = {"|", "||", "&", "&&", ";", "<", ">", ">>", "<<", ")"}
 PLUGIN = typer.main.get_command(APP)
 
@@ -81,9 +82,13 @@ def read_help(capsys: pytest.CaptureFixture[str], program: str, *words: str) -> 
         )
         return " ".join([*flags, "--help", passed_on]) if command else ""
     if program == "quorate":
-        names = parsing.split(words)[0].split()
+        name, rest = parsing.split(words)
+        default = list(parsing.subcommands(name))[:1] if name in index.FAMILIES and rest else []
+        names = [*name.split(), *default]
     else:
         names = [word for word in words[:2] if re.fullmatch("[a-z][a-z-]+", word)]
+        if names == ["topics"]:  # the text means the commands of this family
+            names.append("deleted")
     with pytest.raises(SystemExit) as ended:
         parse(program, *names, "--help")
     printed = capsys.readouterr().out

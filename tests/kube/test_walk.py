@@ -33,7 +33,7 @@ ELSEWHERE = {
     "make test": "this test is part of make test-full",
     "python3 -m venv": "tests/docs/test_without_kubernetes.py",
     "quorate-broker inspect DIR": "tests/broker/cli/inspection",
-    "quorate-broker topics undelete": "tests/broker/processes/test_undelete.py",
+    "quorate topics undelete orders --admin": "tests/broker/processes/test_undelete.py",
     "kubectl apply --server-side -f examples/gitops": "tests/gitops, with Argo CD's own code",
     "kubectl apply -f examples/gitops": "tests/gitops, with Flux's own code",
     "metrics.podMonitor.enabled": "needs the Prometheus operator: tests/gitops, tests/charts",

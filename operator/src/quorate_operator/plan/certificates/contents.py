@@ -137,7 +137,7 @@ def find_contents(
     flanking_user = Subject(FLANKING_USER, is_client=True)
     brokers = present.get(names.broker_certificates, {})
     found = issuer.pair(brokers, "tls", server) | {"clients-ca.crt": authorities.cluster.signers}
-    # `quorate-broker recover` uses this client certificate inside a broker's pod.
+    # The kubectl plugin runs `quorate` with this client certificate inside a broker's pod.
     found |= issuer.pair(brokers, "admin", user)
     for name in wanted.listeners:
         found |= _find_listener_certificate(wanted, name, issuer, brokers)

@@ -12,7 +12,7 @@ delay.
 
 If half or more of the disks are lost, the brokers that still have data cannot elect a leader. The
 brokers with empty disks cannot help, because they can only join a cluster that has a leader. A user
-can recover the cluster from the remaining disks (`quorate-broker recover`).
+can recover the cluster from the remaining disks (`quorate recover`).
 
 This module does no I/O. Read next: `plan/status/conditions.py`, which reports the loss.
 """

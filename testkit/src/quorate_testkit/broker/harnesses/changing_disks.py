@@ -184,7 +184,7 @@ class Site(TieredCluster):
         await self.broker().context.controller(commands.ChangeSettings(put={name: str(value)}))
 
     async def recover(self, *begin_empty: str) -> None:
-        """Acts like `quorate-broker recover --yes`. Raises KafkaError if that is refused."""
+        """Acts like `quorate recover --yes`. Raises KafkaError if that is refused."""
         for _ in range(PATIENCE_S):
             await asyncio.sleep(1)
             try:

@@ -2,7 +2,7 @@
 
 GET reports which data would be lost. POST recovers the partitions from their surviving replicas.
 Each request makes one attempt and is idempotent. The client repeats the request until `needed` is
-false. `quorate-broker recover` is the client of these routes. Read next:
+false. `quorate recover` is the client of these routes. Read next:
 `core.metadata.membership.quorum_loss`.
 """
 

@@ -2,7 +2,7 @@
 
 This is a leadership transfer rather than an election: the preferred replica takes over once it has
 all entries. Unclean elections are rejected. A replica that lacks acknowledged records can become
-leader only through `quorate-broker recover`, which applies to the whole cluster.
+leader only through `quorate recover`, which applies to the whole cluster.
 Next: `Context.transfer_leadership`.
 """
 
@@ -106,7 +106,7 @@ async def _elect(context: Context, kind: int, topic: Topic, index: int) -> None:
         raise KafkaError(
             ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE,
             "Only a replica that has every acknowledged record can lead. When most disks are "
-            "permanently lost, use quorate-broker recover to continue with the remaining disks.",
+            "permanently lost, use quorate recover to continue with the remaining disks.",
         )
     if leader_id == preferred:
         raise KafkaError(

@@ -113,7 +113,7 @@ _ACCEPTED = (
         "Must be false, because only a replica that has all acknowledged records can become the"
         " leader",
         reason="only a replica that has every acknowledged record can lead; when most disks are "
-        "permanently lost, use quorate-broker recover to continue with the remaining disks",
+        "permanently lost, use quorate recover to continue with the remaining disks",
     ),
     Accepted("remote.copy.lag.ms", "log.remote.copy.lag.ms", 0, _NO_LAG, minimum=-1),
     Accepted("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", -1, _NO_LAG, minimum=-1),
