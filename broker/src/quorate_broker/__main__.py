@@ -276,7 +276,8 @@ def check_settings(chosen: argparse.Namespace) -> NoReturn:
     """Validate a configuration file as `run` does, without starting a node.
 
     FILE is TOML or JSON; - is standard input. QUORATE_... environment variables and --set apply as
-    with `run`. Every error is a line on stderr: FILE:LINE: setting: message.
+    with `run`. Every error is a line on stderr: FILE: setting: message. A syntax error is reported
+    with its line, and hides the other errors of FILE.
 
     Exit code 0: no errors; 1: errors; 2: FILE cannot be read, or invalid arguments.
     """

@@ -48,8 +48,8 @@ def test_config_check_reports_every_mistake_as_run_does(tmp_path: pathlib.Path) 
     path = tmp_path / "quorate.toml"
     path.write_text(BAD)
     expected = [
-        f"quorate-broker: {path}:5: listeners: [0].port must be from 1 to 65535, not 0",
-        f"quorate-broker: {path}:9: log.level: must be one of debug, info, warning, error, "
+        f"quorate-broker: {path}: listeners: [0].port must be from 1 to 65535, not 0",
+        f"quorate-broker: {path}: log.level: must be one of debug, info, warning, error, "
         "not 'loud'",
         "quorate-broker: QUORATE_RACKK: unknown variable; did you mean QUORATE_RACK?",
         "quorate-broker: --set: admin.port: must be an integer, not 'x' (allowed: 1 to 65535)",

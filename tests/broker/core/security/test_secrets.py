@@ -137,10 +137,15 @@ def test_a_flanking_node_drops_a_password_in_an_address(start: str) -> None:
 @pytest.mark.parametrize(
     ("line", "shown"),
     [
-        ('sasl.jaas.config="x username="a" password="hunter2";"', """found '…" …="…";"'"""),
-        ("ssl.keystore.password hunter2", "= is missing: found '…'"),
+        (
+            'sasl.jaas.config="x username="a" password="hunter2";"',
+            'sasl.jaas.config="… …="…" …="…";"',
+        ),
+        ("ssl.keystore.password hunter2", "'ssl.keystore.password …'"),
         ("ssl.keystore.password: hunter2", "looks like YAML"),
-        ("log.dirs data", "= is missing: found 'data'"),
+        ("log.dirs data", "'log.dirs data'"),
+        ("admin.urls = https://ann:hunter2@a:9644", "'admin.urls = …"),
+        ('{"node.id": 1, "ssl.key.password": hunter2}', "is not valid JSON"),
     ],
 )
 def test_a_mistake_in_a_file_is_reported_without_the_secret_beside_it(

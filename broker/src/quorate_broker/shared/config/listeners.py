@@ -242,7 +242,7 @@ def check_listeners(value: object) -> tuple[Listener, ...]:
 
 def _check_listener(index: int, table: dict[str, object]) -> Listener:
     where = f"[{index}]"
-    fields = dict(_flatten(table, ""))
+    fields = dict(flatten(table, ""))
     unknown = sorted(set(fields) - set(FIELDS))
     if unknown:
         raise ValueError(f"{where}.{unknown[0]} {explain_unknown(unknown[0])}")
@@ -260,11 +260,11 @@ def _check_listener(index: int, table: dict[str, object]) -> Listener:
     return Listener(**values)  # type: ignore[arg-type]  # each field was checked just above
 
 
-def _flatten(table: Mapping[str, object], prefix: str) -> Iterator[tuple[str, object]]:
+def flatten(table: Mapping[str, object], prefix: str) -> Iterator[tuple[str, object]]:
     """Yield the values by dotted name, since `ssl.client.auth` may be written as nested tables."""
     for key, value in table.items():
         if isinstance(value, dict):
-            yield from _flatten(value, f"{prefix}{key}.")
+            yield from flatten(value, f"{prefix}{key}.")
         else:
             yield f"{prefix}{key}", value
 

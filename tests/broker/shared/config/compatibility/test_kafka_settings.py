@@ -64,7 +64,6 @@ def test_a_broker_starts_with_them_on_its_command_line() -> None:
         ('principal.builder.class = "org.x.Y"', "this broker cannot load Java classes"),
         ("transaction.two.phase.commit.enable = true", "two-phase commit (KIP-939) is not"),
         ('log.dirs = "/data"', "unknown setting; did you mean data.dir?"),
-        ("zookeeper.connect = a:2181", 'has no effect here; a string needs quotes: "a:2181"'),
     ],
 )
 def test_others_are_refused_with_what_to_do(
@@ -73,7 +72,7 @@ def test_others_are_refused_with_what_to_do(
     with pytest.raises(config.ConfigError) as caught:
         load(tmp_path, line)
     (problem,) = caught.value.problems
-    assert f"quorate.toml:1: {line.partition(' =')[0]}: {message}" in problem
+    assert f"quorate.toml: {line.partition(' =')[0]}: {message}" in problem
 
 
 def test_the_same_holds_for_settings_of_the_cluster() -> None:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from quorate_broker.shared import config
 from quorate_broker.shared.config.compatibility import accepted, kafka_settings
-from quorate_broker.shared.config.loading import located
+from quorate_broker.shared.config.loading import syntax
 
 GOOD_TOML = """node.id = 2
 seeds = ["1@a:33145", "2@b:33146"]
@@ -46,11 +46,11 @@ def find(folder: pathlib.Path, text: str, *overrides: str, **environ: str) -> li
     return [str(mistake).replace(f"{folder}/", "") for mistake in found]
 
 
-def test_each_mistake_of_a_toml_file_has_its_line(tmp_path: pathlib.Path) -> None:
+def test_each_mistake_of_a_toml_file_is_named(tmp_path: pathlib.Path) -> None:
     text = """
 num.partition = 3
 num.partitions = 0
-log.level = loud
+log.level = "loud"
 seeds = [
   "1@a:1",
   "a:1",
@@ -68,22 +68,22 @@ port = 9093
 authentication = "none"
 """
     assert find(tmp_path, text, "node.id=1") == [
-        "quorate.conf:2: num.partition: unknown setting; did you mean num.partitions?",
-        "quorate.conf:3: num.partitions: must be from 1 to 10000, not 0",
-        "quorate.conf:4: log.level: must be one of debug, info, warning, error, not 'loud'",
-        "quorate.conf:7: seeds: each seed must be id@host:port, not 'a:1'",
-        "quorate.conf:8: seeds: id 1 appears twice",
-        "quorate.conf:11: log.segment.bytes: must be an integer, not '1GB' "
+        "quorate.conf: num.partition: unknown setting; did you mean num.partitions?",
+        "quorate.conf: num.partitions: must be from 1 to 10000, not 0",
+        "quorate.conf: log.level: must be one of debug, info, warning, error, not 'loud'",
+        "quorate.conf: log.segment.bytes: must be an integer, not '1GB' "
         "(allowed: 14 to 2147483647 bytes)",
-        "quorate.conf:12: listeners: [0].protocol is missing; it is one of PLAINTEXT, SSL, "
+        "quorate.conf: seeds: each seed must be id@host:port, not 'a:1'",
+        "quorate.conf: seeds: id 1 appears twice",
+        "quorate.conf: listeners: [0].protocol is missing; it is one of PLAINTEXT, SSL, "
         "SASL_PLAINTEXT, SASL_SSL",
-        "quorate.conf:14: listeners: [0].port must be from 1 to 65535, not 0",
-        "quorate.conf:15: listeners: [0].prot is unknown; did you mean port?",
-        "quorate.conf:17: listeners: name p appears twice (first on line 13)",
+        "quorate.conf: listeners: [0].port must be from 1 to 65535, not 0",
+        "quorate.conf: listeners: [0].prot is unknown; did you mean port?",
+        "quorate.conf: listeners: name p appears twice",
     ]
 
 
-def test_each_mistake_of_a_json_file_has_its_line(tmp_path: pathlib.Path) -> None:
+def test_each_mistake_of_a_json_file_is_named(tmp_path: pathlib.Path) -> None:
     text = """{
   "node": {
     "id": "2",
@@ -97,13 +97,13 @@ def test_each_mistake_of_a_json_file_has_its_line(tmp_path: pathlib.Path) -> Non
   ]
 }"""
     assert find(tmp_path, text) == [
-        "quorate.conf:3: node.id: must be an integer, not '2'; write it without quotes "
+        "quorate.conf: node.id: must be an integer, not '2'; write it without quotes "
         "(allowed: 0 to 1000000)",
-        "quorate.conf:4: node.rol: unknown setting; did you mean node.role?",
-        "quorate.conf:6: auto.create.topics.enable: must be true or false, not 'yes'",
-        "quorate.conf:7: num.partitions: must be an integer, not null (allowed: 1 to 10000)",
-        "quorate.conf:10: listeners: [1].authentication must be one of none, not 'sasl'",
-        "quorate.conf:10: listeners: port 9092 appears twice (first on line 9)",
+        "quorate.conf: node.rol: unknown setting; did you mean node.role?",
+        "quorate.conf: auto.create.topics.enable: must be true or false, not 'yes'",
+        "quorate.conf: num.partitions: must be an integer, not null (allowed: 1 to 10000)",
+        "quorate.conf: listeners: [1].authentication must be one of none, not 'sasl'",
+        "quorate.conf: listeners: port 9092 appears twice",
     ]
 
 
@@ -138,55 +138,63 @@ class TestNamesThatGoOn:
         self, tmp_path: pathlib.Path, outer: str, inner: str
     ) -> None:
         short, long = f"{outer} = {self.value(outer)}\n", f"{inner} = {self.value(inner)}\n"
-        assert find(tmp_path, short + long + GOOD_TOML) == [
-            f"quorate.conf:2: {inner}: needs quotes, since {outer} has a value (line 1): "
-            f'write "{inner}" = VALUE'
-        ]
-        assert find(tmp_path, long + short + GOOD_TOML) == [
-            f"quorate.conf:2: {outer}: needs quotes, since a name on line 1 begins with this "
-            f'name: write "{outer}" = VALUE'
-        ]
         rest = inner.removeprefix(f"{outer}.")
         table = f"{short}{GOOD_TOML}[{outer}]\n{rest} = {self.value(inner)}\n"
-        assert find(tmp_path, table) == [
-            f"quorate.conf:12: {outer}: has a value (line 1), so it cannot be a table: write its "
-            "keys as full names in quotes, before the first table"
-        ]
+        for text, place in (
+            (short + long + GOOD_TOML, f"quorate.conf:2: '{inner} = "),
+            (long + short + GOOD_TOML, f"quorate.conf:2: '{outer} = "),
+            (table, f"quorate.conf:12: '[{outer}]'"),
+        ):
+            (found,) = find(tmp_path, text)
+            assert found.startswith(place)
+            assert "if it begins or continues another name, quote it" in found
 
 
-def test_mistakes_in_the_notation_do_not_hide_those_after_them(tmp_path: pathlib.Path) -> None:
-    text = """node.id = = 1
-seeds = ["1@a:1", "2@b:1"
-rack = "x
-log.level: info
-admin.port = 9644,
-proxy.port = 0
-[[listeners]
-name = "p"
-"""
-    assert find(tmp_path, text) == [
-        "quorate.conf:1: node.id: must be an integer, not '= 1' (allowed: 0 to 1000000)",
-        "quorate.conf:2: seeds: ] is missing",
-        "quorate.conf:3: rack: the string is not closed: its last quote is missing",
-        "quorate.conf:4: log.level: = is missing: found ': info'",
-        "quorate.conf:5: TOML does not allow a comma at the end of a line",
-        "quorate.conf:6: proxy.port: must be from 1 to 65535, not 0",
-        "quorate.conf:7: ]] is missing after listeners: found ']'",
-        "quorate.conf:7: listeners: [0].port is missing",
-        "quorate.conf:7: listeners: [0].protocol is missing; it is one of PLAINTEXT, SSL, "
-        "SASL_PLAINTEXT, SASL_SSL",
-    ]
+@pytest.mark.parametrize(
+    ("text", "start", "step"),
+    [
+        ("node.id = 1\nlog.level = info\nrack = x", ":2: 'log.level = info'", "straight quotes"),
+        ("rack = “a”", ":1: 'rack = “a”'", "straight quotes"),
+        ("node.id\xa0= 1", r":1: 'node.id\xa0= 1'", "ordinary spaces"),
+        (r'data.dir = "C:\quorate"', ":1: 'data.dir = ", "double each \\"),
+        ("listeners=PLAINTEXT://:9092", ":1: 'listeners=PLAINTEXT://:9092'", "NAME = VALUE"),
+        ('seeds = ["1@a:1"\nrack = "a"', ":2: 'rack = ", "close the list"),
+        ('seeds = ["1@a:1",', ": is not valid TOML", "close each string and each list"),
+        ("node:\n  id: 1\n", ":1: 'node:'", "looks like YAML"),
+        ('{\n"node.id": 1\n"rack": "a"}', """:3: '"rack": "a"}' is not valid JSON""", "commas"),
+        ('{\n// mine\n"node.id": 1}', ":2: '// mine' is not valid JSON", "remove comments"),
+        ("a" + ".a" * 40 + " = 1", ": is nested more than 32 levels", "full name"),
+        pytest.param('{"a":' + "[" * 100_000, ": is nested more than", "full name", id="deep"),
+        pytest.param("node.id = " + "1" * 5_000, ": has a number with", "correct", id="long"),
+    ],
+)
+def test_the_first_syntax_error_is_quoted_with_what_to_do(
+    tmp_path: pathlib.Path, text: str, start: str, step: str
+) -> None:
+    (found,) = find(tmp_path, text)
+    assert found.startswith(f"quorate.conf{start}")
+    assert step in found
 
 
-def test_broken_json_is_read_on_at_the_next_name(tmp_path: pathlib.Path) -> None:
-    text = """{
-  "node.id": 1
-  "rack" "x",
-  "num.partitions": 0,
-  "log.level": "loud"
-}"""
-    found = [line.partition(": ")[0] for line in find(tmp_path, text)]
-    assert found == [f"quorate.conf:{line}" for line in (2, 3, 4, 5)]
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('rack = "b"\n' + GOOD_TOML, "set each name only once"),
+        ('"node.id" = 2\n' + GOOD_TOML, "node.id: appears twice"),
+        ('"num.io.threads" = 1\nnum.io.threads = 2\n' + GOOD_TOML, "threads: appears twice"),
+        (GOOD_JSON.replace("{", '{"rack": "b",', 1), "rack: appears twice"),
+        (GOOD_JSON.replace("{", '{"node": {"id": 2},', 1), "node.id: appears twice"),
+        (GOOD_JSON.replace('"port"', '"port": 1, "port"'), "port: appears twice"),
+        (
+            GOOD_TOML + 'ssl.client.auth = "none"\n"ssl.client.auth" = "required"',
+            "[0].ssl.client.auth appears twice",
+        ),
+    ],
+)
+def test_a_name_that_appears_twice_is_refused(
+    tmp_path: pathlib.Path, text: str, message: str
+) -> None:
+    assert message in find(tmp_path, text)[0]
 
 
 @pytest.mark.parametrize(
@@ -196,7 +204,7 @@ def test_broken_json_is_read_on_at_the_next_name(tmp_path: pathlib.Path) -> None
         ("node.idd = 1", {"node.idd", "listeners"}),
         ("listenrs = 1\nnode.id = 1", {"listenrs"}),
         ('node.id = 1\n[listeners]\nname = "p"\nport = 1\n', {"listeners"}),
-        ("node.id = x", {"node.id", "listeners"}),
+        ('node.id = "x"', {"node.id", "listeners"}),
         ('node.role = "king"', {"node.role"}),
         ("raft.election.timeout.ms = 0\n" + GOOD_TOML, {"raft.election.timeout.ms"}),
         ("admin.port = 0\nproxy.port = 9644\n" + GOOD_TOML, {"admin.port"}),
@@ -225,7 +233,7 @@ def test_the_environment_and_the_command_line_are_in_the_same_report(
         QUORATE_SEEDS="1@a:1,b,c",
     )
     assert found == [
-        "quorate.conf:11: listeners: [0].prot is unknown; did you mean port?",
+        "quorate.conf: listeners: [0].prot is unknown; did you mean port?",
         "QUORATE_NUM_PARTITIONS: num.partitions: must be from 1 to 10000, not 0",
         "QUORATE_RACKK: unknown variable; did you mean QUORATE_RACK?",
         "QUORATE_SEEDS: seeds: each seed must be id@host:port, not 'b'",
@@ -248,7 +256,7 @@ def test_the_environment_and_the_command_line_are_in_the_same_report(
 )
 def test_an_unknown_name_gets_a_suggestion(tmp_path: pathlib.Path, key: str, meant: str) -> None:
     (found,) = find(tmp_path, f"{key} = 1\n{GOOD_TOML.replace('node.id = 2', '')}", "node.id=2")
-    assert found == f"quorate.conf:1: {key}: unknown setting; did you mean {meant}?"
+    assert found == f"quorate.conf: {key}: unknown setting; did you mean {meant}?"
 
 
 @pytest.mark.parametrize("good", [GOOD_TOML, GOOD_JSON], ids=["toml", "json"])
@@ -280,13 +288,12 @@ def test_a_file_is_read_as_editors_and_shells_save_it(
     [
         ("Quorate.TOML", GOOD_TOML.replace('33146"]', '33146",]')),
         ("Quorate.TOML", GOOD_TOML.replace(" = ", "\t=\t")),
-        ("Quorate.TOML", GOOD_TOML.replace(" = ", "\xa0=\xa0")),
-        ("Quorate.JSON", GOOD_JSON.replace('"none"}', '"none",}')),
         ("Quorate.JSON", GOOD_JSON.replace("  ", "\t")),
-        ("Quorate.JSON", "// settings\n" + GOOD_JSON),
     ],
 )
-def test_unambiguous_deviations_are_accepted(tmp_path: pathlib.Path, name: str, text: str) -> None:
+def test_tabs_and_a_trailing_comma_in_a_toml_list_are_accepted(
+    tmp_path: pathlib.Path, name: str, text: str
+) -> None:
     path = tmp_path / name
     path.write_text(text, encoding="utf-8")
     assert config.load(path, {}).seeds[1].host == "b"
@@ -299,63 +306,12 @@ def test_a_file_in_another_encoding_is_named_with_line_and_byte(tmp_path: pathli
     assert str(found) == f"{path}:3: byte 0xe4 is not utf-8; save it as UTF-8"
 
 
-@pytest.mark.parametrize(
-    ("text", "sentence"),
-    [
-        (
-            "node:\n  id: 1\nlisteners:\n  - name: p\n    port: 9092\n",
-            "quorate.conf:1: looks like YAML; it must be TOML (node.id = 1) or JSON",
-        ),
-        (
-            "node.id=1\nlisteners=PLAINTEXT://:9092\n",
-            "quorate.conf:2: listeners: must be an array of tables, [[listeners]], "
-            "not PLAINTEXT://:9092",
-        ),
-    ],
-)
-def test_a_file_in_the_notation_of_another_program_is_named_as_such(
-    tmp_path: pathlib.Path, text: str, sentence: str
-) -> None:
-    assert find(tmp_path, text) == [sentence]
-
-
-SCALARS = st.none() | st.booleans() | st.integers(-(1 << 63), (1 << 63) - 1) | st.text()
-TREES = st.dictionaries(
-    st.text(),
-    st.recursive(
-        SCALARS, lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner), max_leaves=8
-    ),
-)
-
-
-@given(TREES, st.sampled_from([None, 2]))
-def test_json_is_read_as_the_standard_library_reads_it(
-    tree: dict[str, object], indent: int | None
-) -> None:
-    text = json.dumps(tree, indent=indent)
-    document = located.read(text, is_json=True)
-    assert document.faults == []
-    assert {key: node.plain() for key, node in document.table.items()} == json.loads(text)
-
-
-def test_toml_is_read_as_the_standard_library_reads_it() -> None:
-    """On files that other tools wrote, with every notation that they use."""
-    root = pathlib.Path(__file__).parents[5]
-    for path in [*root.glob("*/pyproject.toml"), root / "pyproject.toml", root / "uv.lock"]:
-        text = path.read_text(encoding="utf-8")
-        document = located.read(text, is_json=False)
-        assert document.faults == []
-        assert {key: node.plain() for key, node in document.table.items()} == tomllib.loads(text)
-
-
 @given(st.text(alphabet="ab.=[]{}\"',\n #:1\\"), st.booleans())
-def test_any_text_is_read_to_its_end(text: str, is_json: bool) -> None:
-    """The check ends without an exception, and finds no error in what `tomllib` accepts."""
-    document = located.read(text, is_json=is_json)
-    if is_json:
-        return
+def test_any_text_is_a_table_or_a_syntax_error(text: str, is_json: bool) -> None:
     try:
-        expected = tomllib.loads(text)
-    except tomllib.TOMLDecodeError:
-        return
-    assert {key: node.plain() for key, node in document.table.items()} == expected
+        table = syntax.parse(text, is_json=is_json)
+    except syntax.InvalidSyntaxError as error:
+        is_in_text = error.line <= text.count("\n") + 1
+        assert is_in_text
+    else:
+        assert table == (json.loads(text, strict=False) if is_json else tomllib.loads(text))

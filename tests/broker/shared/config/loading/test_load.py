@@ -68,7 +68,7 @@ def test_nested_tables_and_quoted_names_are_the_same_key(tmp_path: pathlib.Path,
 
 def test_a_key_that_stands_twice_is_refused(tmp_path: pathlib.Path) -> None:
     path = write(tmp_path, f'"data.dir" = "/elsewhere"\n{BROKER}')
-    assert problems(path, {}) == ["data.dir: appears twice (first on line 1)"]
+    assert problems(path, {}) == ["data.dir: appears twice; remove one of them"]
 
 
 def test_set_wins_over_the_environment_and_the_environment_over_the_file(
@@ -111,7 +111,7 @@ def test_a_file_that_is_missing_or_no_toml_is_named(tmp_path: pathlib.Path) -> N
     missing = tmp_path / "none.toml"
     assert problems(missing, {}) == [f"{missing}: No such file or directory"]
     broken = write(tmp_path, "node.id = = 1")
-    assert problems(broken, {})[0].startswith("node.id: must be an integer, not '= 1'")
+    assert problems(broken, {})[0].startswith(f"{broken}:1: 'node.id = = 1' is not valid TOML")
 
 
 @pytest.mark.parametrize(

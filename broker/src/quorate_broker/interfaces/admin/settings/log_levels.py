@@ -119,7 +119,7 @@ def _names() -> list[str]:
 
 
 def _require_logger(request: Request) -> str:
-    name = request.path_params["name"]
+    name: str = request.path_params["name"]
     if name not in _names():
         raise HTTPException(404, f"there is no logger {name!r}: GET /v1/loggers lists the loggers")
     return name

@@ -35,8 +35,6 @@ class Inconsistency:
 
     setting: str
     text: str
-    listener: int | None = None
-    """The index of the affected listener, if any."""
 
 
 def complete(
@@ -51,11 +49,11 @@ def complete(
     node_id = settings.node_id or _node_id_of_pod(settings.node_role, pod)
     problems += map(_parse_inconsistency, _check_node_id(settings, node_id))
     listeners: list[Listener] = []
-    for index, listener in enumerate(settings.listeners):
+    for listener in settings.listeners:
         try:
             listeners.append(_inherit_tls(resolve_listener(listener, pod, node_id), settings))
         except ValueError as error:
-            problems.append(Inconsistency("listeners", str(error), index))
+            problems.append(Inconsistency("listeners", str(error)))
     problems += map(_parse_inconsistency, _check_tls(settings))
     problems += map(_parse_inconsistency, unused_security.find_unenforced(settings))
     problems += map(_parse_inconsistency, unused_security.find_forgotten(settings))
@@ -329,21 +327,18 @@ def _check_consumer_groups(settings: Settings) -> Iterator[str]:
 
 def _check_ports(settings: Settings) -> Iterator[Inconsistency]:
     """Find settings that use the same port. Otherwise, `bind` would fail with a vague error."""
-    ports: list[tuple[str, int, int | None]] = [
-        (f"listeners ({listener.name})", listener.port, index)
-        for index, listener in enumerate(settings.listeners)
-    ]
-    ports.append(("rpc.port", settings.rpc_port, None))
-    ports.append(("admin.port", settings.admin_port, None))
-    ports.append(("proxy.port", settings.proxy_port, None))
+    ports = [(f"listeners ({listener.name})", listener.port) for listener in settings.listeners]
+    ports.append(("rpc.port", settings.rpc_port))
+    ports.append(("admin.port", settings.admin_port))
+    ports.append(("proxy.port", settings.proxy_port))
     if settings.registry_enable:
-        ports.append(("registry.port", settings.registry_port, None))
+        ports.append(("registry.port", settings.registry_port))
     if settings.metrics_port:
-        ports.append(("metrics.port", settings.metrics_port, None))
+        ports.append(("metrics.port", settings.metrics_port))
     taken: dict[int, str] = {}
-    for name, port, listener in ports:
+    for name, port in ports:
         if port in taken:
-            yield Inconsistency(name, f"port {port} is already used by {taken[port]}", listener)
+            yield Inconsistency(name, f"port {port} is already used by {taken[port]}")
         taken.setdefault(port, name)
 
 

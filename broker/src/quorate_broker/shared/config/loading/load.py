@@ -8,9 +8,9 @@ prefix of another setting's name (`max.connections` and `max.connections.per.ip`
 names must be quoted.
 
 The name of an environment variable is QUORATE_ followed by the setting's name in upper case, with
-underscores for dots. All errors are collected and raised together, each with its location. Errors
-that are only a consequence of another error are omitted.
-Read next: `located` (syntax), `values` (one value), `complete` (conflicts between settings).
+underscores for dots. All errors are collected and raised together, each with its source, but a
+syntax error hides the other errors of its file. Errors that only follow from another are omitted.
+Read next: `syntax`, `values` (one value), `complete` (conflicts between settings).
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from quorate_broker.shared.config.compatibility import kafka_settings
-from quorate_broker.shared.config.loading import located, text_file, values
+from quorate_broker.shared.config.listeners import flatten
+from quorate_broker.shared.config.loading import syntax, text_file, values
 from quorate_broker.shared.config.loading.complete import Inconsistency, complete
 from quorate_broker.shared.config.loading.mistakes import Mistake, Origin, Source
 from quorate_broker.shared.config.setting import ConfigError, Setting
@@ -129,12 +130,11 @@ class _LoadState:
         self.places: dict[str, Origin] = {}
         """The place where each setting was set."""
         self.file_place = Origin()
-        self.listener_lines: list[int] = []
         self.bad: set[str] = set()
         """The settings with an invalid value. `settings()` uses their defaults instead."""
         self.is_partial = False
-        """Whether a part of the file could not be parsed. Missing settings are then not reported,
-        because they may be in that part."""
+        """Whether the file could not be parsed. Missing settings are then not reported, because
+        they may be in the file."""
 
     def settings(self) -> Settings:
         given = frozenset(row.name for row in SETTINGS.values() if row.attribute in self.values)
@@ -154,50 +154,18 @@ class _LoadState:
             self.is_partial = True
             return
         is_json = text.lstrip().startswith("{") or path.suffix.lower() == ".json"
-        document = located.read(text, is_json=is_json)
-        if document.is_yaml:
-            place = Origin(Source.FILE, document.faults[0].line, name)
-            self._add(place, "", "looks like YAML; it must be TOML (node.id = 1) or JSON")
+        try:
+            table = syntax.parse(text, is_json=is_json)
+        except syntax.InvalidSyntaxError as error:
+            self._add(Origin(Source.FILE, error.line, name), "", error.text)
             self.is_partial = True
             return
-        faulty = {self._add_fault(name, fault) for fault in document.faults}
-        for key, node in document.entries():
-            place = Origin(Source.FILE, node.line, name)
-            if key in faulty or self._is_repeated(key, place):
-                continue
-            self._take(key, node, place)
-            if key == "listeners" and isinstance(node.value, list):
-                self.listener_lines = [one.line for one in node.value]
-
-    def _add_fault(self, name: str, fault: located.Fault) -> str:
-        """Report a syntax error, and return the name of the affected setting, if known."""
-        place = Origin(Source.FILE, fault.line, name)
-        key = fault.key
-        while key and key not in SETTINGS:
-            key = key.rpartition(".")[0]
-        row = SETTINGS.get(key)
-        if row is not None and fault.key == key:
-            self._add(place, key, values.explain(row, fault))
-        elif fault.key and row is None and fault.bare:
-            if not self._take_from_kafka(fault.key, fault.bare, place):
-                self._add_unknown(place, fault.key)
-            elif fault.key in self.without_effect:
-                self._add(
-                    place, fault.key, f'has no effect here; a string needs quotes: "{fault.bare}"'
-                )
-        else:
-            self._add(place, fault.key, fault.text)
-        self.is_partial |= not key
-        self.bad.add(key)
-        return fault.key if row is None else key
-
-    def _is_repeated(self, key: str, place: Origin) -> bool:
-        """Report a key that appears twice, even in different notations (dots and nested tables)."""
-        first = self.places.get(key)
-        if first is not None:
-            again = max(first, place)
-            self._add(again, key, f"appears twice (first on line {min(first, place).line})")
-        return first is not None
+        place = Origin(Source.FILE, 0, name)
+        for key, value in flatten(table, ""):
+            if key in self.places or key in self.without_effect:  # in another notation
+                self._add(place, key, values.REPEATED)
+            else:
+                self._take(key, value, place)
 
     # -- the environment and the command line
 
@@ -237,31 +205,29 @@ class _LoadState:
 
     def _take_text(self, row: Setting, text: str, place: Origin) -> None:
         try:
-            node = values.from_text(row, text)
+            value = values.from_text(row, text)
         except ValueError as error:
             self._add(place, row.name, str(error))
             self.bad.add(row.name)
         else:
-            self.listener_lines = [] if row.name == "listeners" else self.listener_lines
-            self._take(row.name, node, place)
+            self._take(row.name, value, place)
 
     # -- one value
 
-    def _take(self, key: str, node: located.Node, place: Origin) -> None:
+    def _take(self, key: str, value: object, place: Origin) -> None:
         row = SETTINGS.get(key)
         if row is None:
-            if not self._take_from_kafka(key, values.text_of(node), place):
+            if not self._take_from_kafka(key, values.text_of(value), place):
                 self._add_unknown(place, key)
             return
         self.places[key] = place
-        wrong = values.find_wrong(row, node)
-        for value in wrong:
-            line = value.line if place.source is Source.FILE else 0
-            self._add(Origin(place.source, line, place.name), key, value.text)
+        wrong = values.find_wrong(row, value)
+        for text in wrong:
+            self._add(place, key, text)
         if wrong:
             self.bad.add(key)
         else:
-            self.values[row.attribute] = row.check(node.plain())
+            self.values[row.attribute] = row.check(value)
             self.bad.discard(key)
 
     def _take_from_kafka(self, key: str, text: str, place: Origin) -> bool:
@@ -297,11 +263,7 @@ class _LoadState:
                 continue
             places = [self.places[name] for name in named if name in self.places]
             if places:
-                line = places[0].line
-                if clash.listener is not None and self.listener_lines:
-                    line = self.listener_lines[clash.listener]
-                place = Origin(places[0].source, line, places[0].name)
-                self._add(place, clash.setting, clash.text)
+                self._add(places[0], clash.setting, clash.text)
             elif not self.is_partial:
                 self._add(self.file_place, clash.setting, clash.text)
 

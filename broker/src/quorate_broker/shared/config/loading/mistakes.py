@@ -18,7 +18,10 @@ class Source(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True, order=True)
 class Origin:
-    """Where a setting was set: `FILE:LINE`, the name of an environment variable, or `--set`."""
+    """Where a setting was set: a file, the name of an environment variable, or `--set`.
+
+    Only errors of syntax and of encoding have a line.
+    """
 
     source: Source = Source.NOWHERE
     line: int = 0

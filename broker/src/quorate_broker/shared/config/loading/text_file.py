@@ -1,12 +1,12 @@
 """Reads a configuration file in any encoding that common editors and shells write.
 
 PowerShell's `>` writes UTF-16, Notepad adds a byte-order mark, and Windows ends lines with CRLF.
-Read next: `located`.
+Read next: `syntax`.
 """
 
 from __future__ import annotations
 
-import codecs
+import json
 import os
 import pathlib
 import stat
@@ -14,13 +14,6 @@ import sys
 
 MAX_BYTES = 1 << 20
 STANDARD_INPUT = pathlib.Path("-")
-_MARKS = (  # Longer marks come first, because the UTF-32 mark begins with the UTF-16 mark.
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
 
 
 class UnreadableError(Exception):
@@ -59,23 +52,13 @@ def read(path: pathlib.Path) -> str:
 
 def decode(data: bytes) -> str:
     """Decode the bytes, and convert all line endings to \\n. Raises UnreadableError."""
-    encoding = _encoding(data)
     try:
-        text = data.decode(encoding)
+        text = data.decode(json.detect_encoding(data))
     except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1 if encoding == "utf-8" else 0
-        shown = data[error.start : error.start + 1].hex()
-        raise UnreadableError(f"byte 0x{shown} is not {encoding}; save it as UTF-8", line) from None
-    return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
-
-
-def _encoding(data: bytes) -> str:
-    """Detect the encoding from the byte-order mark, or from zeros among the first four bytes."""
-    for mark, encoding in _MARKS:
-        if data.startswith(mark):
-            return encoding
-    patterns = {"x000": "utf-32-le", "000x": "utf-32-be", "x0x0": "utf-16-le", "0x0x": "utf-16-be"}
-    return patterns.get("".join("x" if byte else "0" for byte in data[:4]), "utf-8")
+        line = error.object.count(b"\n", 0, error.start) + 1 if error.encoding == "utf-8" else 0
+        problem = f"byte 0x{error.object[error.start]:02x} is not {error.encoding}"
+        raise UnreadableError(f"{problem}; save it as UTF-8", line) from None
+    return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
 def _describe_owner(path: pathlib.Path) -> str:
