@@ -26,10 +26,16 @@ def read(tmp_path: pathlib.Path):
     return save_and_read
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "latin-1"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
 @pytest.mark.parametrize("ending", ["\n", "\r\n", "\r", "  \n\n"])
 def test_encodings_and_line_endings_do_not_matter(read, encoding, ending):
     assert read(FILE.replace("\n", ending), encoding) == EXPECTED
+
+
+def test_latin_1_is_ignored_in_a_comment_and_named_in_a_value(read):
+    assert read("# Köln\n" + FILE.replace("ü", "\\u00fc"), "latin-1") == EXPECTED
+    with pytest.raises(ConfigError, match=r"sasl\.jaas\.config.*save the file as UTF-8"):
+        read(FILE, "latin-1")
 
 
 @pytest.mark.parametrize(

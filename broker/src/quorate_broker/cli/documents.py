@@ -14,16 +14,15 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from quorate_broker.cli.output import CommandError
+from quorate_broker.interfaces.web import json_splitter
 from quorate_broker.shared.text import counted
 
 MAX_CHARACTERS = 16 * 1024 * 1024
 """The limit of a line, and of a record that has several lines."""
 DELIMITERS = ",;\t|"
-_RETRIED_CHARACTERS = 1 << 20
-"""A longer unfinished document is parsed again only when it has doubled."""
 _ROWS_CHARACTERS = 256 << 10
-_BLANK = re.compile(r"[ \t\n\ufeff\x1a]*")
-_AFTER_SCALAR = re.compile(r"[\s,\]\x1a]")
+_BLANK = re.compile(rb"(?:[ \t\n\x1a]|\xef\xbb\xbf)*")
+"""Spaces, Windows' end of file, and the byte order marks of concatenated files."""
 _STRING_OR_SPACE = re.compile(r'("[^"\\]*(?:\\.[^"\\]*)*")|[ \t\n]+')
 _NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _DECODER = json.JSONDecoder(parse_int=str, parse_float=str)
@@ -84,11 +83,16 @@ def read_json(pieces: Iterable[str]) -> Iterator[Texts]:
 
 
 class _JsonReader:
+    """Collects the pieces of the input, and numbers the values that `json_splitter` finds."""
+
     def __init__(self) -> None:
-        self._text = ""
+        self._data = bytearray()
         self._at = 0
         self._line = 1
-        self._awaited_length = 0
+        self._scanner: json_splitter.Scanner | None = None
+        """The search for the end of the value at `_at`, while that value is unfinished."""
+        self._unfinished_characters = 0
+        self._tried_line = 0
         self._ordinals = itertools.count()
         self._element = 0
         self._previous = ""
@@ -96,13 +100,11 @@ class _JsonReader:
 
     def read(self, piece: str | None) -> Iterator[tuple[Place, str]]:
         """Yield the records that end in this piece. None stands for the end of the input."""
-        self._text = self._text[self._at :] + (piece or "")
+        del self._data[: self._at]
         self._at = 0
-        if piece is not None and len(self._text) < self._awaited_length:
-            return
-        self._awaited_length = 0
-        while self._skip_to_value() and (end := self._find_end(is_last=piece is None)):
-            text = self._text[self._at : end]
+        self._data += (piece or "").encode(errors="surrogatepass")
+        while self._skip_to_value() and (end := self._end_of_line() or self._find_end(piece)):
+            text = self._decode(end)
             if self._previous:
                 self._previous = "element"
                 self._element += 1
@@ -112,16 +114,16 @@ class _JsonReader:
             raise self._refuse("the array has no closing bracket, so the input may be cut off")
 
     def _advance(self, end: int) -> None:
-        self._line += self._text.count("\n", self._at, end)
+        self._line += self._data.count(b"\n", self._at, end)
         self._at = end
 
     def _skip_to_value(self) -> bool:
         """Pass over the punctuation of arrays. Return whether a value begins next."""
         while True:
-            blank = _BLANK.match(self._text, self._at)
+            blank = _BLANK.match(self._data, self._at)
             assert blank is not None
             self._advance(blank.end())
-            token = self._text[self._at : self._at + 1]
+            token = self._data[self._at : self._at + 4].decode(errors="replace")[:1]
             match self._previous, token:
                 case _, "":
                     return False
@@ -138,25 +140,52 @@ class _JsonReader:
                     return True
             self._at += 1
 
-    def _find_end(self, is_last: bool) -> int:
-        """Return the end of the next value, or 0 if the value needs more input."""
-        text = self._text
+    def _end_of_line(self) -> int | None:
+        """Return the end of the next value, if it is valid and alone on its line."""
+        if self._previous or self._tried_line == self._line:
+            return None
+        self._tried_line = self._line
+        return json_splitter.end_of_valid_line(self._data, self._at)
+
+    def _find_end(self, piece: str | None) -> int | None:
+        """Return the end of the next value, or None if the value needs more than this piece.
+
+        Raises CommandError if the value is invalid or too long.
+        """
+        begins_here = self._scanner is None
+        scanner = self._scanner or json_splitter.Scanner()
+        for _ in scanner.read(self._data, self._at):
+            pass  # no other task waits for a pause
+        self._scanner = None
+        if scanner.is_complete or piece is None:
+            end = self._at + scanner.length if scanner.is_complete else len(self._data)
+            if not json_splitter.is_valid(self._data[self._at : end]):
+                self._check(self._decode(end), is_whole=True)
+            return end
+        self._scanner = scanner
+        if begins_here:
+            self._unfinished_characters = len(self._decode(len(self._data)))
+        else:
+            self._unfinished_characters += len(piece)
+        if self._unfinished_characters > MAX_CHARACTERS:
+            self._check(self._decode(len(self._data)), is_whole=False)  # a bracket may be missing
+            raise self._refuse(f"a record has more than {MAX_CHARACTERS:,} characters")
+        return None
+
+    def _decode(self, end: int) -> str:
+        return self._data[self._at : end].decode(errors="surrogatepass")
+
+    def _check(self, text: str, is_whole: bool) -> None:
+        """Raise CommandError with the line of the first error. Unless `is_whole`, the last line
+        may be cut off."""
         try:
-            _, end = _DECODER.raw_decode(text, self._at)
-            if is_last or text[self._at] in '[{"' or _AFTER_SCALAR.search(text, end):
-                return end
+            _DECODER.decode(text)
         except RecursionError:
             raise self._refuse("it is nested too deeply") from None
         except json.JSONDecodeError as error:
-            if is_last or text.find("\n", error.pos) >= 0:  # no token continues on the next line
-                self._advance(error.pos)
+            if is_whole or text.find("\n", error.pos) >= 0:
+                self._line += error.lineno - 1
                 raise self._refuse(error.msg.removesuffix(" at")) from None
-        length = len(text) - self._at
-        if length > MAX_CHARACTERS:
-            raise self._refuse(f"a record has more than {MAX_CHARACTERS:,} characters")
-        if length > _RETRIED_CHARACTERS:
-            self._awaited_length = min(2 * length, MAX_CHARACTERS + 1)
-        return 0
 
     def _refuse(self, reason: str) -> CommandError:
         return CommandError(f"line {self._line}: invalid JSON: {reason}; {_AS_LINES}")

@@ -22,19 +22,14 @@ from quorate_broker.cli import documents
 from quorate_broker.cli.documents import Place, Texts
 from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.core.wire.records import Headers, Record
+from quorate_broker.shared.text import marked_encoding
 
 MAX_LINE = documents.MAX_CHARACTERS
 _TOO_LONG = (
     f"a line has more than {MAX_LINE:,} characters; put each record on its own line, or read an "
     "array with --format json"
 )
-_MARKS = {
-    codecs.BOM_UTF32_LE: "utf-32-le",
-    codecs.BOM_UTF32_BE: "utf-32-be",
-    codecs.BOM_UTF16_LE: "utf-16-le",
-    codecs.BOM_UTF16_BE: "utf-16-be",
-    codecs.BOM_UTF8: "utf-8",
-}
+_LONGEST_MARK_BYTES = 4
 _FIELDS = {"key", "key_base64", "value", "value_base64", "headers"}
 _IGNORED_FIELDS = {
     "topic",
@@ -180,11 +175,11 @@ def _decode(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
     head = b""
     for chunk in rest:
         head += chunk
-        if not any(mark.startswith(head) for mark in _MARKS):
+        if len(head) >= _LONGEST_MARK_BYTES or b"\n" in head:
             break
     if head.startswith(b"\x1f\x8b"):
         raise CommandError("the input is compressed with gzip: pipe it through `zcat`")
-    encoding = next((name for mark, name in _MARKS.items() if head.startswith(mark)), encoding)
+    encoding = marked_encoding(head) or encoding
     decoder = io.IncrementalNewlineDecoder(
         codecs.getincrementaldecoder(encoding)("quorate-mark"), translate=True
     )

@@ -1,8 +1,9 @@
-"""Formats text for logs, the command line and the dashboard."""
+"""Formats text for logs, the command line and the dashboard, and names the encoding of input."""
 
 from __future__ import annotations
 
 import base64
+import json
 import uuid
 from collections.abc import Callable
 
@@ -26,3 +27,12 @@ def format_uuid(value: uuid.UUID) -> str:
 
 def counted(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def marked_encoding(data: bytes) -> str | None:
+    """Return the codec for data that begins with a byte order mark. The codec removes the mark.
+
+    The library also guesses from zero bytes, which is safe only for JSON.
+    """
+    encoding = json.detect_encoding(data)
+    return encoding if encoding in ("utf-8-sig", "utf-16", "utf-32") else None

@@ -21,7 +21,8 @@ from quorate_broker.core.quotas.rates import Windows
 from quorate_broker.core.security.principal import Client
 from quorate_broker.features.proxy import app, throttling
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
-from quorate_broker.features.proxy.produce import flaws, handlers, json_values, odd_json
+from quorate_broker.features.proxy.produce import flaws, handlers
+from quorate_broker.interfaces.web import json_splitter
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes.stub_node import StubClock
 
@@ -126,16 +127,17 @@ VALUES = st.recursive(
 def test_splitting_finds_the_values_that_were_joined(values: list[Any], indent: int | None) -> None:
     array = json.dumps(values, indent=indent).encode()
     lines = "\n".join(json.dumps(one, indent=indent, ensure_ascii=False) for one in values).encode()
-    assert list(map(json.loads, json_values.elements(array))) == values
     for text, is_array in ((array, True), (lines, False)):
-        assert [json.loads(value) for value in odd_json.values(text, is_array) if value] == values
+        assert [
+            json.loads(value) for value in json_splitter.values(text, is_array) if value
+        ] == values
 
 
 def test_an_array_is_split_without_decoding_all_of_it() -> None:
     text = b"[" + b"0," * 500_000 + b"0]"
     tracemalloc.start()
     try:
-        assert next(json_values.elements(text)) == b"0"
+        assert next(json_splitter.elements(text)) == b"0"
         assert tracemalloc.get_traced_memory()[1] < len(text)
     finally:
         tracemalloc.stop()
@@ -222,7 +224,7 @@ def test_a_malformed_document_of_several_lines_stays_one_record(proxy: Proxy) ->
 
 @given(st.text('[]{},:"\\\n 1ax', max_size=12), st.booleans())
 def test_splitting_drops_nothing_but_separators(text: str, split_array: bool) -> None:
-    kept = b"".join(filter(None, odd_json.values(text.encode(), split_array)))
+    kept = b"".join(filter(None, json_splitter.values(text.encode(), split_array)))
     assert kept.translate(None, b"[]}, \n") == text.encode().translate(None, b"[]}, \n")
 
 
@@ -500,9 +502,8 @@ def test_the_quota_counts_the_uncompressed_records() -> None:
     [
         ("utf-16le", "utf-16-le", "上海"),
         ('"UTF-16BE"', "utf-16-be", "上海"),
-        ("utf-16", "utf-16-le", "Köln"),
-        ("utf-16", "utf-16-be", "Köln"),
-        ("utf-32", "utf-32-be", "Köln"),
+        ("utf-16", "utf-16", "Köln"),
+        ("utf-32be", "utf-32-be", "Köln"),
         ("ISO-8859-1", "latin-1", "Köln"),
         ("ISO-8859-1", "utf-8-sig", "Köln"),
         ("windows-1252", "cp1252", "5 €"),
@@ -527,6 +528,7 @@ def test_text_in_the_declared_charset_is_stored_as_utf_8(
     [
         ("utf-16le", b"a\0b", 400),
         ("utf-16", "一月".encode("utf-16-le"), 400),
+        ("utf-16", "Köln".encode("utf-16-le"), 400),
         ("zlib", b"\xe9", 415),
     ],
 )

@@ -78,7 +78,7 @@ def translate(file: str | None, overrides: Sequence[str], kept: contextlib.ExitS
     """Raises ConfigError. The converted key stores exist until `kept` is closed."""
     paths = entry.find_property_files(file)
     try:
-        texts = {path: java_properties.parse(_read(path)) for path in paths}
+        texts = {path: _read_properties(path) for path in paths}
     except OSError as error:
         raise config.ConfigError((str(error),)) from None
     for found in texts.values():
@@ -92,6 +92,13 @@ def translate(file: str | None, overrides: Sequence[str], kept: contextlib.ExitS
         functools.partial(ports.reserve, kept),
     )
     return plan.make(properties.collect(texts, os.environ, overrides), container)
+
+
+def _read_properties(path: str) -> dict[str, str]:
+    try:
+        return java_properties.parse(_read(path))
+    except ValueError as error:
+        raise config.ConfigError((f"{path}: {error}",)) from None
 
 
 def _read(path: str) -> bytes:

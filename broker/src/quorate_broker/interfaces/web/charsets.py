@@ -6,15 +6,15 @@ mark themselves, so a body that has one is not converted here. Read next: `json_
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import encodings.aliases
 import re
 
 from starlette.exceptions import HTTPException
 
+from quorate_broker.shared.text import marked_encoding
+
 _PARAMETER = re.compile(r""";\s*charset\s*=\s*["']?([^\s;,"']{1,40})""", re.IGNORECASE)
-_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
 _CODECS = {
     name.replace("_", ""): codec
     for alias, codec in (
@@ -35,7 +35,7 @@ def convert(body: bytes, content_type: str, is_json: bool = True, is_strict: boo
     Raises HTTPException: 400 (the body does not match the charset) or 415 (unknown charset).
     """
     found = _PARAMETER.search(content_type)
-    if found is None or not body or body.startswith(_MARKS):
+    if found is None or not body or marked_encoding(body):
         return body
     name = found[1]
     codec = _CODECS.get(re.sub("[-_:]", "", name.lower()), "")
@@ -46,7 +46,10 @@ def convert(body: bytes, content_type: str, is_json: bool = True, is_strict: boo
             return body
         raise HTTPException(415, f"the charset {name!r} is not supported: send the text as UTF-8")
     if codec in ("utf_16", "utf_32"):
-        codec += _byte_order(body, 2 if codec == "utf_16" else 4, name)
+        # RFC 2781 makes big-endian the default, but .NET sends little-endian text under this name.
+        raise HTTPException(
+            400, f"the body has no byte order mark: name the charset as {name}le or {name}be"
+        )
     keeping = "surrogatepass" if codec.startswith(("utf_16", "utf_32")) else "surrogateescape"
     errors = "strict" if is_strict else keeping
     try:
@@ -66,17 +69,3 @@ def _is_unicode_json(body: bytes, codec: str) -> bool:
             body.decode()
             return True
     return codec.startswith(("utf_16", "utf_32"))
-
-
-def _byte_order(body: bytes, width: int, name: str) -> str:
-    """Find the byte order from the zero bytes of ASCII characters.
-
-    RFC 2781 makes big-endian the default, but .NET sends little-endian text under the same name.
-    """
-    first = body[::width].count(0)
-    last = body[width - 1 :: width].count(0)
-    if abs(first - last) * 2 * width <= len(body):
-        raise HTTPException(
-            400, f"the body has no byte order mark: name the charset as {name}le or {name}be"
-        )
-    return "_be" if first > last else "_le"

@@ -17,9 +17,9 @@ import msgspec
 
 from quorate_broker.core.wire.records import Headers
 from quorate_broker.features.proxy.port import MAX_HEADERS, ProxyRecord
-from quorate_broker.features.proxy.produce import flaws, json_values, odd_json
+from quorate_broker.features.proxy.produce import flaws, json_values
 from quorate_broker.features.proxy.produce.refusals import Reason
-from quorate_broker.interfaces.web import json_text
+from quorate_broker.interfaces.web import json_splitter, json_text
 
 _TRACING = ("ce-traceparent", "ce-tracestate")
 STRUCTURED = "application/cloudevents+json"
@@ -54,7 +54,7 @@ def structured(body: bytes) -> Iterator[ProxyRecord | None]:
     """Yield the record of an event, or of each event in a batch."""
     if not body.strip():
         raise ValueError("it is empty: send a CloudEvent")
-    for value in odd_json.values(flaws.to_utf8(body), split_array=True):
+    for value in json_splitter.values(flaws.to_utf8(body), split_array=True):
         yield None if value is None else _judge(value)
 
 

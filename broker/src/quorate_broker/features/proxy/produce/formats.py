@@ -1,7 +1,7 @@
 """Chooses the parser for a body of POST /topics/NAME/records, and applies the request's options.
 
 Parsers are generators, so that the caller can enforce limits and let other tasks run while it
-collects the records. Read next: `odd_json`, `cloud_events`, `otlp`.
+collects the records. Read next: `json_splitter`, `cloud_events`, `otlp`.
 """
 
 from __future__ import annotations
@@ -19,19 +19,18 @@ from quorate_broker.features.proxy.produce import (
     cloud_events,
     flaws,
     json_values,
-    odd_json,
     otlp,
     v2_format,
 )
 from quorate_broker.features.proxy.produce.options import Options, Split
-from quorate_broker.interfaces.web import charsets
+from quorate_broker.interfaces.web import charsets, json_splitter
+from quorate_broker.shared.text import marked_encoding
 
 Parser = Callable[[bytes], Iterator[ProxyRecord | None]]
 """Yields the records of a body, and None after work that has produced no record. Raises ValueError
 or Refusal."""
 
 _LINE = re.compile(rb"[^\r\n][^\n]*")
-_BYTE_ORDER_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
 _GZIP_MAGIC = b"\x1f\x8b"
 _LINE_TYPES = tuple(
     f"application/{name}" for name in ("x-ndjson", "ndjson", "jsonl", "jsonlines", "x-jsonlines")
@@ -41,14 +40,14 @@ _V2_FORMATS = tuple(form for form in Format if not form.has_schema)
 
 def _json(body: bytes, split_array: bool = True) -> Iterator[ProxyRecord | None]:
     _check_uncompressed(body)
-    for value in odd_json.values(flaws.to_utf8(body), split_array):
+    for value in json_splitter.values(flaws.to_utf8(body), split_array):
         yield None if value is None else flaws.judge_json(value)
 
 
 def _lines(body: bytes, is_converted: bool = False) -> Iterator[ProxyRecord]:
     """Yield the lines that are not empty. Any bytes are valid, except in a declared charset."""
     _check_uncompressed(body)
-    if body.startswith(_BYTE_ORDER_MARKS):
+    if marked_encoding(body) in ("utf-16", "utf-32"):
         body = flaws.to_utf8(body, is_json=False)
         is_converted = True
     if b"\n" not in body:  # some programs end their lines with a carriage return alone

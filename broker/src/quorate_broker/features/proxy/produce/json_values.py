@@ -1,16 +1,12 @@
-"""Splits JSON text into values, one at a time and without decoding them.
+"""Compacts a JSON value, and finds its fields, without decoding it.
 
-Decoding a whole array would need up to thirty times the memory of its text, before any limit on the
-number of records could apply. The values are validated and returned as compact text, in which
-numbers keep all their digits. All functions take UTF-8, and raise ValueError with a message for
-users.
+Numbers therefore keep all their digits. All functions take UTF-8, and raise ValueError with a
+message for users.
 """
 
 from __future__ import annotations
 
 import functools
-import re
-from collections.abc import Iterator
 from typing import Any
 
 import msgspec
@@ -19,67 +15,7 @@ from quorate_broker.interfaces.web import json_text
 
 NULL = msgspec.Raw(b"null")
 """The default of an optional field that stays undecoded."""
-_NOT_SPACE = re.compile(rb"[^ \t\r\n]|\Z")
-_TRAILING = re.compile(r"trailing characters \(byte (\d+)\)")
-_raw_decoder = msgspec.json.Decoder(msgspec.Raw)
 _text_decoder = msgspec.json.Decoder(str)
-
-
-def is_array(text: bytes) -> bool:
-    return text.startswith(b"[", skip_space(text, 0))
-
-
-def elements(text: bytes) -> Iterator[bytes]:
-    """Yield the elements of an array."""
-    if not is_array(text):
-        raise ValueError("expected a JSON array")
-    at = skip_space(text, text.index(b"[") + 1)
-    has_more = not text.startswith(b"]", at)
-    while has_more:
-        value, at = _read(text, at)
-        yield value
-        if has_more := text.startswith(b",", at):
-            at += 1
-    if not text.startswith(b"]", at):
-        raise _error(text, at, "expected ',' or ']'")
-    if skip_space(text, at + 1) < len(text):
-        reason = "text follows the array: send one array, or lines as application/x-ndjson"
-        raise _error(text, at + 1, reason)
-
-
-def _read(text: bytes, at: int) -> tuple[bytes, int]:
-    """Return the value that begins at `at`, and the position of the next token."""
-    try:
-        end = find_end(text, at)
-    except ValueError as error:
-        raise _error(text, at, json_text.explain(str(error), text[at:])) from None
-    return compact(text[at:end]), end
-
-
-def find_end(text: bytes, at: int) -> int:
-    """Return the position of the token after the value that begins at `at`."""
-    try:
-        _raw_decoder.decode(memoryview(text)[at:])
-    except RecursionError:
-        raise ValueError("it is nested too deeply") from None
-    except msgspec.DecodeError as error:
-        # This error is the only way in which msgspec reports where a valid value ends.
-        trailing = _TRAILING.search(str(error))
-        if trailing is None:
-            raise ValueError(str(error)) from None
-        return at + int(trailing[1]) - 1
-    return len(text)
-
-
-def skip_space(text: bytes, at: int) -> int:
-    found = _NOT_SPACE.search(text, at)
-    assert found is not None, "the pattern matches the end of the text"
-    return found.start()
-
-
-def _error(text: bytes, at: int, reason: str) -> ValueError:
-    line = text.count(b"\n", 0, skip_space(text, at)) + 1
-    return ValueError(f"line {line}: {reason}")
 
 
 def compact(value: bytes) -> bytes:

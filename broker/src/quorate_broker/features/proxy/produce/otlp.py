@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate_broker.features.proxy.port import ProxyRecord
-from quorate_broker.features.proxy.produce import flaws, json_values, odd_json
+from quorate_broker.features.proxy.produce import flaws
 from quorate_broker.features.proxy.produce.refusals import Reason
+from quorate_broker.interfaces.web import json_splitter
 
 _LEVELS = ((b"resourceLogs", b""), (b"scopeLogs", b"resource"), (b"logRecords", b"scope"))
 """The name of the list at each level of a request, and of the field that its elements share."""
@@ -19,8 +20,8 @@ _LEVELS = ((b"resourceLogs", b""), (b"scopeLogs", b"resource"), (b"logRecords", 
 def log_records(body: bytes) -> Iterator[ProxyRecord | None]:
     """Yield one Kafka record for each log record. Raises ValueError if the body is no request."""
     text = flaws.to_utf8(body)
-    is_batch = json_values.is_array(text)  # Vector sends its requests in an array
-    for request in odd_json.values(text, split_array=True) if is_batch else [text]:
+    is_batch = json_splitter.is_array(text)  # Vector sends its requests in an array
+    for request in json_splitter.values(text, split_array=True) if is_batch else [text]:
         if request is None or request.strip() == b"{}":  # the JSON encoding omits empty lists
             yield None
         else:
@@ -34,7 +35,7 @@ def _split(text: bytes, level: int, before: bytes, after: bytes) -> Iterator[Pro
         return
     name, shared = _LEVELS[level]
     try:
-        found = yield from odd_json.members(text, name, shared, b"schemaUrl")
+        found = yield from json_splitter.members(text, name, shared, b"schemaUrl")
         listed = found.get(name, b"null" if level else b"")
         if listed != b"null" and not (listed.startswith(b"[") and listed.endswith(b"]")):
             raise ValueError(f"expected the array {name.decode()}")
@@ -50,7 +51,7 @@ def _split(text: bytes, level: int, before: bytes, after: bytes) -> Iterator[Pro
     last = b',"schemaUrl":%b' % given[b"schemaUrl"] if b"schemaUrl" in given else b""
     before = b'%b{%b"%b":[' % (before, first, name)
     after = b"]%b}%b" % (last, after)
-    for element in odd_json.elements(listed):
+    for element in json_splitter.elements(listed):
         if element is None:
             yield None
         else:

@@ -19,7 +19,7 @@ from quorate_broker.features.proxy.port import MAX_HEADERS, ProxyRecord, RecordR
 from quorate_broker.features.proxy.produce import json_values
 from quorate_broker.features.proxy.produce.json_values import NULL
 from quorate_broker.interfaces.kafka.error_messages import DEFAULT_MESSAGES
-from quorate_broker.interfaces.web import json_text
+from quorate_broker.interfaces.web import json_splitter, json_text
 from quorate_broker.shared.errors import ErrorCode
 
 MAX_MESSAGES = 10_000
@@ -83,13 +83,20 @@ def elements(listed: bytes, form: Format) -> Iterator[ProxyRecord]:
     """Yield the records of the array `records`. Raises ValueError, or Refusal with status 422."""
     read = {Format.JSON: _json_bytes, Format.TEXT: _text_bytes}.get(form, _base64_bytes)
     index = -1
-    for index, element in enumerate(json_values.elements(listed)):
+    for index, element in enumerate(_split(listed)):
         try:
             yield _record(element, read)
         except ValueError as error:
             raise Refusal(422, f"records[{index}]: {error}") from None
     if index < 0:
         raise Refusal(422, "records is empty: send at least one record")
+
+
+def _split(array: bytes) -> Iterator[bytes]:
+    """Yield the compact elements of valid JSON. Raises ValueError unless it is an array."""
+    if not json_splitter.is_array(array):
+        raise ValueError("expected a JSON array")
+    return map(json_values.compact, filter(None, json_splitter.elements(array)))
 
 
 def _record(text: bytes, read: Callable[[msgspec.Raw], bytes | None]) -> ProxyRecord:
@@ -122,7 +129,7 @@ def _check_unique_fields(record: _Record, text: bytes) -> None:
 
 def _headers(text: bytes) -> Headers:
     try:
-        listed = itertools.islice(json_values.elements(text), MAX_HEADERS + 1)
+        listed = itertools.islice(_split(text), MAX_HEADERS + 1)
         found = [json_text.decode(_header_decoder, one) for one in listed]
         headers = tuple((one.key, _base64_bytes(one.value, "values")) for one in found)
     except ValueError as error:

@@ -23,13 +23,14 @@ _OPTION = re.compile(
 
 def parse(data: bytes) -> dict[str, str]:
     """Return the settings, whose values still contain their escapes. The last of two equal names
-    counts. Like Kafka, this function ignores spaces around a value."""
-    try:
-        text = data.decode(json.detect_encoding(data))
-    except UnicodeError:
-        text = data.decode("latin-1")  # the encoding that Java assumes
+    counts. Like Kafka, this function ignores spaces around a value. Raises ConfigError."""
+    text = data.decode(json.detect_encoding(data), "replace")  # comments may have any bytes
     entries = filter(None, map(_ENTRY.match, _join_lines(text)))
-    return {one[1]: one[2].strip(_BLANK) for one in entries}
+    settings = {one[1]: one[2].strip(_BLANK) for one in entries}
+    for name, value in settings.items():
+        if "\N{REPLACEMENT CHARACTER}" in name + value:
+            raise ConfigError(f"{name[:80]!r} has bytes that are not UTF-8: save the file as UTF-8")
+    return settings
 
 
 def _join_lines(text: str) -> Iterator[str]:
