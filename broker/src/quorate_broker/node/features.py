@@ -34,8 +34,8 @@ class Features:
         self.registry = registry
         self.validation = ValidationFeature(view, registry)
         self.mirroring = MirrorFeature(view, self.registry)
-        self.processors = ProcessorFeature(view)
-        self.erasure = ErasureFeature(view)
+        self.processors = ProcessorFeature(view, self.consumer_lag)
+        self.erasure = ErasureFeature(view, self.tiering)
         self.retired = RetiredFeature(view)
         self.dashboard = DashboardFeature(view, self, started_ms)
 

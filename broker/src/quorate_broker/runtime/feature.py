@@ -1,4 +1,4 @@
-"""How a feature joins a broker: its tasks, requests, routes and reports.
+"""How a feature joins a broker: its tasks, calls, routes and reports.
 
 Each package of `features` has a subclass of `Feature` in its module `feature`, and `node.features`
 lists them. A feature exists from the start of the process, because the Admin API opens before the
@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
+
+import msgspec
 
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.genesis import Genesis, Wait
@@ -26,7 +28,7 @@ from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.resources import BrokerResources
-from quorate_broker.shared.errors import still_starting
+from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -37,11 +39,14 @@ Answer = bytes | Awaitable[bytes]
 """The body of a response to another broker. A handler that never waits returns it directly."""
 Requests = dict[str, Callable[[bytes], Answer]]
 Tasks = dict[str, Coroutine[None, None, None]]
+Request = TypeVar("Request")
+Response = TypeVar("Response")
 
 
 @dataclass(frozen=True, slots=True)
 class JoinedBroker:
-    """The parts that features may use, once the broker is a member of a cluster."""
+    """The parts of a broker that is a member of a cluster. Only the module `feature` of a feature
+    reads them, and passes each class the parts that it uses."""
 
     resources: BrokerResources
     parts: BrokerComponents
@@ -51,6 +56,23 @@ class JoinedBroker:
     dns: DnsReadiness
     flanking_nodes: FlankingNodes
     timeline: Timeline
+
+
+def refusing_bad_values(
+    handler: Callable[[Request], Awaitable[Response]],
+) -> Callable[[Request], Awaitable[Response]]:
+    """Wrap the handler of a call, so that its ValueError reaches the caller as INVALID_REQUEST.
+
+    A request of the right type can still have a bad value, such as a topic ID that is no UUID.
+    """
+
+    async def serve(request: Request) -> Response:
+        try:
+            return await handler(request)
+        except (ValueError, msgspec.MsgspecError) as error:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
+
+    return serve
 
 
 class Feature:
@@ -73,7 +95,7 @@ class Feature:
             raise still_starting()
 
     def prepare(self, resources: BrokerResources) -> None:
-        """Run before the broker talks to other brokers."""
+        """Run before the broker talks to other brokers. Register the calls that it serves then."""
 
     async def amend_genesis(self, genesis: Genesis) -> Genesis | None:
         """Return the genesis that this broker proposes, or None if no cluster may be formed yet."""
@@ -86,7 +108,7 @@ class Feature:
         """Run when the cluster is formed, before the broker opens any log."""
 
     def join(self, broker: JoinedBroker) -> None:
-        """Build the feature's services. No task is running yet."""
+        """Build the feature's services, and register its calls. No task is running yet."""
         self._joined = broker
 
     def tasks(self) -> Tasks:

@@ -177,14 +177,12 @@ async def test_another_broker_knows_who_left_once_it_coordinates_the_group() -> 
 
 async def test_a_partition_without_a_leader_that_answers_is_unknown_and_not_up_to_date() -> None:
     async with running() as (cluster, coordinator):
-        parts = coordinator.parts
-        assert parts is not None
         for other in set(EVERYONE) - {coordinator.context.me}:
             cluster.network.cut(coordinator.context.me, other)
         topic = coordinator.context.image.topics["t"]
         query = unread_records.Query(str(topic.id), 0, READ)
         await cluster.until(lambda: not cluster.replicas("t")[coordinator.context.me].is_leader)
-        assert await unread_records.ask(parts, [query]) == {}
+        assert await coordinator.features.consumer_lag.unread.ask([query]) == {}
 
 
 async def test_the_lag_of_a_group_stays_what_it_was_while_a_partition_has_no_leader(
@@ -194,6 +192,6 @@ async def test_the_lag_of_a_group_stays_what_it_was_while_a_partition_has_no_lea
         monitor = coordinator.features.consumer_lag.monitor
         await monitor.measure()
         before = monitor.groups
-        monkeypatch.setattr(unread_records, "ask", answer_nothing)
+        monkeypatch.setattr(unread_records.UnreadLookup, "ask", answer_nothing)
         await monitor.measure()
         assert monitor.groups == before != ()

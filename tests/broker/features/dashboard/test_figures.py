@@ -11,8 +11,8 @@ from quorate_broker.features.dashboard import history
 from quorate_broker.features.dashboard.survey import Shared
 from quorate_broker.features.dashboard.views.listing import Listing
 from quorate_broker.features.dashboard.wording import describe_value
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.runtime.events.timeline import MAX_EVENTS, Timeline
-from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 
 def test_unknown_values_sort_last_and_a_page_beyond_the_end_is_the_last_page() -> None:
@@ -91,15 +91,16 @@ class Brokers:
             list_others=lambda: [*self.histories.keys() - {me}],
             count_bytes=zip(itertools.count(1000, 1000), itertools.repeat(0)).__next__,
         )
-        recorder = history.Recorder(own, SimpleNamespace(request=self.request), source)
+        peers = SimpleNamespace(me=SimpleNamespace(node_id=me), request=self.request)
+        recorder = history.Recorder(own, Calls(peers), source)
         self.tasks[me] = asyncio.create_task(recorder.run())
         return own
 
-    async def request(self, node_id: int, method: str, body: bytes, timeout_ms: int) -> bytes:
+    async def request(self, node_id: int, method: str, body: bytes, *_: object) -> bytes:
         self.requests += 1
         if (other := self.histories[node_id]) is None:
-            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
-        return other.serve(body)
+            raise TimeoutError
+        return history.REQUESTS.response.encode(await other.serve(body))
 
     async def run_for(self, rounds: int) -> None:
         for _ in range(rounds):

@@ -12,8 +12,8 @@ from quorate_broker.core.wire import batch
 from quorate_broker.features.backups.routes import KEEP_UNKNOWN_MS
 from quorate_broker.features.erasure import jobs
 from quorate_broker.features.erasure.service import disk_search
-from quorate_broker.features.erasure.shapes import DISK_SEARCH_METHOD, KeyPlace, KeySearchRequest
-from quorate_broker.shared.errors import ErrorCode, KafkaError
+from quorate_broker.features.erasure.shapes import DISK_SEARCH, KeyPlace, KeySearchRequest
+from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.object_store.store import StoreError
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.single_node import consume, produce
@@ -151,9 +151,9 @@ async def test_a_place_that_cannot_be_read_is_unknown(site: Site) -> None:
     async def refuse(*_: object) -> None:
         raise StoreError("403 Forbidden")
 
-    async def ask_older(node_id: int, method: str, *more: object, **named: object) -> bytes:
-        if (node_id, method) == (2, DISK_SEARCH_METHOD):
-            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
+    async def time_out(node_id: int, method: str, *more: object, **named: object) -> bytes:
+        if (node_id, method) == (2, DISK_SEARCH.name):
+            raise TimeoutError
         return await request(node_id, method, *more, **named)
 
     async with site.serving(2):
@@ -162,7 +162,7 @@ async def test_a_place_that_cannot_be_read_is_unknown(site: Site) -> None:
         assert await search(site) == []
         request = site.broker.parts.peers.request
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(site.broker.parts.peers, "request", ask_older)
+            patch.setattr(site.broker.parts.peers, "request", time_out)
             kinds = ("brokers", "dead_letters", "deleted_topics")
             assert await list_unknown() == [(kind, "broker 2") for kind in kinds]
         for name, value in ("list", refuse), ("objects", {}):
@@ -246,13 +246,13 @@ async def test_records_are_found_under_their_old_and_their_new_name(site: Site) 
 async def test_a_replica_that_moves_during_the_search_is_not_missed(site: Site) -> None:
     search_disk = disk_search.search
 
-    async def search_after_move(broker, asked):
-        if broker.parts.settings.node_id == source:
+    async def search_after_move(datadir, *more):
+        if datadir.node.node_id == source:
             await advance(1)  # the other broker has been searched
             move = commands.Reassignment("t", 0, (3 - source,))
             await site.broker.context.controller(commands.ReassignPartitions((move,)))
             await advance(60)
-        return await search_disk(broker, asked)
+        return await search_disk(datadir, *more)
 
     async with site.serving(2):
         partition = await site.create("t")

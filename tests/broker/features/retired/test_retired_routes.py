@@ -2,6 +2,7 @@
 
 import asyncio
 import types
+from unittest import mock
 
 import httpx
 import pytest
@@ -24,7 +25,7 @@ def test_reading_old_records_needs_the_right_to_read_their_topic(monkeypatch):
     async def read(*given):
         feature = RetiredFeature(None)
         resources = types.SimpleNamespace(authorizer=authorizer(*given))
-        feature.join(types.SimpleNamespace(resources=resources))
+        feature.join(types.SimpleNamespace(resources=resources, parts=mock.Mock()))
         feature.ask_holder = ask
         transport = httpx.ASGITransport(Starlette(routes=feature.routes()))
         async with httpx.AsyncClient(transport=transport, base_url="http://q") as client:

@@ -5,7 +5,6 @@ import pytest
 from quorate_broker.core.log.datadir import DataDir, IncompleteError
 from quorate_broker.core.trust import LogTrust, of_log
 from quorate_broker.features.retired import shapes
-from quorate_broker.features.retired.service import RetiredFiles
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.changing_disks import run
 
@@ -89,7 +88,7 @@ def test_a_single_broker_whose_copy_names_no_owner_still_reads_its_records():
         topic_id = site.broker().context.image.topics["t"].id
         await start_from_copy(site, NODE, STARTS)
         asked = shapes.ReadLog("node-1.unknown.1", shapes.RetiredRead(str(topic_id), 0))
-        found = await RetiredFiles(site.broker().joined).serve(asked)
+        found = await site.broker().features.retired.ask_holder(1, shapes.READ_LOG, asked)
         assert b"the last copy" in found.batches
 
     run(1, test)

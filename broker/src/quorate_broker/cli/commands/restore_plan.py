@@ -18,7 +18,7 @@ from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.core.metadata.membership import genesis
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.features.backups.rules.formats import BackupError
-from quorate_broker.features.backups.service import restore_plan
+from quorate_broker.features.backups.service import messages, restore_plan
 from quorate_broker.interfaces.admin.shapes import format_time
 from quorate_broker.shared import config
 from quorate_broker.shared.clock import SystemClock
@@ -61,7 +61,7 @@ async def _plan(store: ObjectStore, settings: config.Settings, seeds: int) -> Js
         return ""
 
     voters = tuple(Member(node_id, "") for node_id in range(1, seeds + 1))
-    founders = {voter.node_id: restore_plan.FounderStatus("", False) for voter in voters}
+    founders = {voter.node_id: messages.FounderStatus("", False) for voter in voters}
     wall_ms = SystemClock().wall_ms()
     cluster = restore_plan.NewCluster(
         settings, genesis.Genesis("", voters), founders, seeds, wall_ms

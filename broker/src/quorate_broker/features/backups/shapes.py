@@ -5,19 +5,14 @@ from __future__ import annotations
 from typing import Literal, NamedTuple, TypedDict
 
 
-class _NewerFields(TypedDict, total=False):
-    """A backup that an older broker is taking lacks these fields."""
-
-    cluster_name: str
-    verified: bool
-    missing: str
-
-
-class Backup(_NewerFields):
+class Backup(TypedDict):
     """`cut_at` is the moment that the backup restores. `error` is the reason for a failure, or for
     a delay of a running backup. `uploaded_bytes` excludes the records of earlier backups. An
     incomplete backup counts as failed, but is in the store, and `missing` says what it lacks."""
 
+    cluster_name: str
+    verified: bool
+    missing: str
     name: str
     state: Literal["running", "completed", "failed"]
     error: str

@@ -10,9 +10,12 @@ from typing import TYPE_CHECKING
 from quorate_broker.core.metadata.next_steps import Finding
 from quorate_broker.features.balancing import findings, summary
 from quorate_broker.features.balancing.rules.status import BalancerStatus, ClusterTraffic
-from quorate_broker.features.balancing.service.balancer import METHOD, Balancer
+from quorate_broker.features.balancing.service.balancer import REQUESTS, Balancer
+from quorate_broker.features.balancing.service.intake import Intake
+from quorate_broker.features.balancing.service.meter import Meter
 from quorate_broker.interfaces.admin.view import Overview
-from quorate_broker.runtime.feature import Feature, Requests, Tasks
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
+from quorate_broker.runtime.membership.reassignment_progress import request_sizes
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -26,13 +29,37 @@ class BalancingFeature(Feature):
     @functools.cached_property
     def balancer(self) -> Balancer:
         broker = self.broker
-        return Balancer(broker.parts, broker.disk_space, broker.dns, self._view.refresh_soon)
+        parts = broker.parts
+        meter = Meter(parts.clock, parts.controller, parts.replica_manager, broker.disk_space)
+        intake = Intake(
+            dynamic_config=parts.dynamic_config,
+            peers=parts.peers,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            replica_manager=parts.replica_manager,
+            disk=broker.disk_space,
+            request_sizes=functools.partial(request_sizes, parts),
+        )
+        return Balancer(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            peers=parts.peers,
+            calls=parts.calls,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            replica_manager=parts.replica_manager,
+            meter=meter,
+            intake=intake,
+            dns=broker.dns,
+            changed=self._view.refresh_soon,
+        )
+
+    def join(self, broker: JoinedBroker) -> None:
+        super().join(broker)
+        broker.parts.calls.handle(REQUESTS, self.balancer.serve)
 
     def tasks(self) -> Tasks:
         return {"balancer": self.balancer.run()}
-
-    def requests(self) -> Requests:
-        return {METHOD: lambda body: self.balancer.serve(body)}
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.balancing import routes

@@ -6,16 +6,20 @@ import functools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from quorate_broker.features.consumer_lag import (
-    group_explanation,
-    queue_states,
-    record_sizes,
-    unread_records,
-)
 from quorate_broker.features.consumer_lag.counters import ConsumerGroupCounters
+from quorate_broker.features.consumer_lag.group_explanation import EXPLAIN_GROUP, GroupExplainer
 from quorate_broker.features.consumer_lag.lag_monitor import LagMonitor
+from quorate_broker.features.consumer_lag.queue_states import SHARE_JOBS, QueueStates
+from quorate_broker.features.consumer_lag.record_sizes import RECORD_SIZES, RecordSizes
+from quorate_broker.features.consumer_lag.unread_records import UNREAD_RECORDS, UnreadLookup
 from quorate_broker.interfaces.admin.view import GroupExplanation
-from quorate_broker.runtime.feature import Feature, Requests, Tasks
+from quorate_broker.runtime.coordinators.share_retention import Forecast
+from quorate_broker.runtime.feature import (
+    Feature,
+    JoinedBroker,
+    Tasks,
+    refusing_bad_values,
+)
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -27,24 +31,53 @@ class ConsumerLagFeature(Feature):
     """Implements `routes.GroupDiagnosis`."""
 
     @functools.cached_property
+    def unread(self) -> UnreadLookup:
+        parts = self.broker.parts
+        return UnreadLookup(
+            dynamic_config=parts.dynamic_config,
+            peers=parts.peers,
+            calls=parts.calls,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            replica_manager=parts.replica_manager,
+            tiering=parts.store,
+        )
+
+    @functools.cached_property
+    def _queue_states(self) -> QueueStates:
+        parts = self.broker.parts
+        forecast_of = functools.partial(Forecast, parts)
+        return QueueStates(
+            parts.peers, parts.calls, parts.replica_manager, self.broker.context, forecast_of
+        )
+
+    @functools.cached_property
     def monitor(self) -> LagMonitor:
         context = self.broker.context
-        return LagMonitor(self.broker.parts, context, context.groups.log_ends)
+        return LagMonitor(context, self.unread, self._queue_states, context.groups.log_ends)
+
+    @functools.cached_property
+    def explainer(self) -> GroupExplainer:
+        parts = self.broker.parts
+        return GroupExplainer(
+            context=self.broker.context,
+            calls=parts.calls,
+            unread=self.unread,
+            record_sizes=RecordSizes(parts.calls, parts.leaders, parts.replica_manager),
+            queue_states=self._queue_states,
+            trends=self.monitor.trends,
+        )
+
+    def join(self, broker: JoinedBroker) -> None:
+        super().join(broker)
+        calls = broker.parts.calls
+        calls.handle(UNREAD_RECORDS, refusing_bad_values(self.unread.serve))
+        calls.handle(RECORD_SIZES, refusing_bad_values(self.explainer.record_sizes.serve))
+        calls.handle(SHARE_JOBS, self._queue_states.serve)
+        calls.handle(EXPLAIN_GROUP, self.explainer.serve)
 
     def tasks(self) -> Tasks:
         return {"consumer lag": self.monitor.run()}
-
-    def requests(self) -> Requests:
-        return {
-            unread_records.METHOD: lambda body: unread_records.serve(self.broker.parts, body),
-            record_sizes.METHOD: lambda body: record_sizes.serve(self.broker.parts, body),
-            queue_states.METHOD: lambda body: queue_states.serve(
-                self.broker.parts, self.broker.context, body
-            ),
-            group_explanation.METHOD: lambda body: group_explanation.serve(
-                self.broker.parts, self.broker.context, self.monitor.trends, body
-            ),
-        }
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.consumer_lag import routes
@@ -65,6 +98,4 @@ class ConsumerLagFeature(Feature):
         )
 
     async def explain_group(self, group_id: str) -> GroupExplanation:
-        parts = self.broker.parts
-        context = self.broker.context
-        return await group_explanation.explain(parts, context, group_id, self.monitor.trends)
+        return await self.explainer.explain(group_id)

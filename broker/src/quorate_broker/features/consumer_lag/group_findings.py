@@ -446,7 +446,7 @@ def _explain_missing_information(found: GroupExplanation) -> Iterator[Finding]:
         yield Finding(
             "history-incomplete",
             f"Members that left more than {span(found.now_ms - history.since_ms)} ago are not "
-            "known, because older broker versions did not record departures.",
+            "known, because the group's stored state does not list them.",
         )
     elif 0 < history.since_ms < taken_over_ms and found.now_ms - taken_over_ms < RECENT_WINDOW_MS:
         yield Finding(

@@ -18,11 +18,11 @@ from quorate_broker.core.groups.history import LogEnd
 from quorate_broker.core.groups.share import report
 from quorate_broker.core.groups.share.commands import ListShareGroups
 from quorate_broker.core.groups.share.report import Jobs
-from quorate_broker.features.consumer_lag import queue_states, trends, unread_records
+from quorate_broker.features.consumer_lag import queue_states, trends
 from quorate_broker.features.consumer_lag.counters import GroupLag
-from quorate_broker.features.consumer_lag.unread_records import Query, UnreadRecords
+from quorate_broker.features.consumer_lag.queue_states import QueueStates
+from quorate_broker.features.consumer_lag.unread_records import Query, UnreadLookup, UnreadRecords
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.log_ends import LogEnds
 from quorate_broker.shared import waiting
 from quorate_broker.shared.errors import KafkaError
@@ -44,9 +44,12 @@ Groups = Iterator[tuple[str, list[Position]]]
 class LagMonitor:
     """Measures consumer lag in the background task `run`."""
 
-    def __init__(self, parts: BrokerComponents, context: BrokerContext, log_ends: LogEnds) -> None:
+    def __init__(
+        self, context: BrokerContext, unread: UnreadLookup, queues: QueueStates, log_ends: LogEnds
+    ) -> None:
         self._log_ends = log_ends
-        self._parts = parts
+        self._unread = unread
+        self._queues = queues
         self._context = context
         self._first_ms: dict[Query, int] = {}
         """A cache of the timestamp of the first unread record, for each committed offset."""
@@ -71,7 +74,7 @@ class LagMonitor:
         with_members = set(queries)
         await self._choose(found, queries)
         asked = [query for group in queries.values() for _, query in group]
-        unread = await unread_records.ask(self._parts, asked)
+        unread = await self._unread.ask(asked)
         now_ms = self._context.clock.wall_ms()
         self._log_ends.measured = {
             (uuid.UUID(query.topic_id), query.partition): LogEnd(
@@ -90,7 +93,7 @@ class LagMonitor:
             async for group_id in paced(sorted(share_groups & behind.keys()))
             for position, _, log in behind[group_id]
         }
-        jobs = await queue_states.measure(self._parts, self._context, logs)
+        jobs = await self._queues.measure(logs)
         for group_id, *_ in logs.keys() - jobs.keys():
             behind.pop(group_id, None)
         lags = [self._summarize(*one, jobs) async for one in paced(behind.items())]
@@ -144,7 +147,7 @@ class LagMonitor:
                 chosen[group_id] = [one async for one in paced(self._queries(positions))]
 
     def _queries(self, positions: Iterable[Position]) -> Iterable[tuple[Position, Query]]:
-        topics = self._parts.controller.image.topics
+        topics = self._context.image.topics
         for position in positions:
             if position.topic in topics:
                 yield (
@@ -162,7 +165,7 @@ class LagMonitor:
             waiting.sort(key=lambda entry: entry[0].reached_ms)
             wanted.update((query, None) for _, query, _ in waiting[:TIMES_PER_GROUP])
         new = [one._replace(with_time=True) for one in wanted if one not in self._first_ms]
-        answers = await unread_records.ask(self._parts, new)
+        answers = await self._unread.ask(new)
         known = {query: self._first_ms[query] for query in wanted if query in self._first_ms}
         known.update(
             (query._replace(with_time=False), one.first_ms) for query, one in answers.items()

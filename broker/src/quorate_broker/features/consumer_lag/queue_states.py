@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import Annotated
 
 import msgspec
@@ -18,15 +18,17 @@ from quorate_broker.core.groups.share import report, summary
 from quorate_broker.core.groups.share.commands import FetchShareOffsets
 from quorate_broker.core.groups.share.report import Jobs
 from quorate_broker.core.groups.share.stored_pages import SharePartitionKey
+from quorate_broker.core.metadata.image import Topic
+from quorate_broker.core.partition.partition import Partition
 from quorate_broker.features.consumer_lag.unread_records import UnreadRecords
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
 from quorate_broker.runtime.coordinators.share_retention import Forecast
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import KafkaError
 
-METHOD = "share-jobs"
 TIMEOUT_MS = 5_000
 MAX_PARTITIONS = 250
 """The most share-partitions in one request."""
@@ -34,78 +36,80 @@ MAX_PARTITIONS = 250
 Place = tuple[str, str, int]
 """A group, a topic's name and a partition."""
 
-_KEYS = msgspec.msgpack.Decoder(
-    Annotated[list[SharePartitionKey], msgspec.Meta(max_length=MAX_PARTITIONS)]
-)
-_ANSWERS = msgspec.msgpack.Decoder(list[Jobs | None])
+ForecastOf = Callable[[Topic, Partition], Forecast]
+
+_Keys = Annotated[list[SharePartitionKey], msgspec.Meta(max_length=MAX_PARTITIONS)]
+SHARE_JOBS = Method[_Keys, list[Jobs | None]]("share-jobs", TIMEOUT_MS)
 
 
-async def measure(
-    parts: BrokerComponents, context: BrokerContext, logs: Mapping[Place, UnreadRecords]
-) -> dict[Place, Jobs]:
-    """Count the jobs in these partitions of groups that this broker coordinates. The result omits
-    a group that has moved, and a state in a newer format."""
-    stored: dict[SharePartitionKey, tuple[Place, Jobs, int]] = {}
-    async for group_id in pacing.paced(dict.fromkeys(one[0] for one in logs)):
-        with contextlib.suppress(KafkaError, ValueError):
-            states = await context.coordinate(group_id, FetchShareOffsets(group_id, None))
-            async for entry in pacing.paced(states):
-                if (log := logs.get(place := (group_id, entry.topic, entry.partition))) is not None:
-                    state = summary.decode(entry.offset, entry.metadata or "")
-                    lag = state.lag(log.start_offset, log.high_watermark)
-                    key = SharePartitionKey(group_id, entry.topic_id, entry.partition)
-                    stored[key] = place, report.count_stored(state), lag
-    loaded = await _ask_leaders(parts, context, stored)
-    return {
-        place: report.with_lag(loaded.get(key, jobs), lag)
-        async for key, (place, jobs, lag) in pacing.paced(stored.items())
-    }
+class QueueStates:
+    """Counts jobs on a coordinator, and answers its questions on the leaders of partitions."""
 
+    def __init__(
+        self,
+        peers: Peers,
+        calls: Calls,
+        replica_manager: ReplicaManager,
+        context: BrokerContext,
+        forecast_of: ForecastOf,
+    ) -> None:
+        self._peers = peers
+        self._calls = calls
+        self._replica_manager = replica_manager
+        self._context = context
+        self._forecast_of = forecast_of
 
-async def _ask_leaders(
-    parts: BrokerComponents, context: BrokerContext, keys: Iterable[SharePartitionKey]
-) -> dict[SharePartitionKey, Jobs]:
-    by_leader: dict[int, list[SharePartitionKey]] = collections.defaultdict(list)
-    async for key in pacing.paced(keys):
-        by_leader[context.leader(key.topic_id, key.partition).leader_id].append(key)
-    found: dict[SharePartitionKey, Jobs] = {}
+    async def measure(self, logs: Mapping[Place, UnreadRecords]) -> dict[Place, Jobs]:
+        """Count the jobs in these partitions of groups that this broker coordinates. The result
+        omits a group that has moved, and a state in a newer format."""
+        stored: dict[SharePartitionKey, tuple[Place, Jobs, int]] = {}
+        async for group_id in pacing.paced(dict.fromkeys(one[0] for one in logs)):
+            with contextlib.suppress(KafkaError, ValueError):
+                states = await self._context.coordinate(group_id, FetchShareOffsets(group_id, None))
+                async for entry in pacing.paced(states):
+                    if (
+                        log := logs.get(place := (group_id, entry.topic, entry.partition))
+                    ) is not None:
+                        state = summary.decode(entry.offset, entry.metadata or "")
+                        lag = state.lag(log.start_offset, log.high_watermark)
+                        key = SharePartitionKey(group_id, entry.topic_id, entry.partition)
+                        stored[key] = place, report.count_stored(state), lag
+        loaded = await self._ask_leaders(stored)
+        return {
+            place: report.with_lag(loaded.get(key, jobs), lag)
+            async for key, (place, jobs, lag) in pacing.paced(stored.items())
+        }
 
-    async def ask(node_id: int) -> None:
-        for at in range(0, len(by_leader[node_id]), MAX_PARTITIONS):
-            some = by_leader[node_id][at : at + MAX_PARTITIONS]
-            answers = await _request(parts, context, node_id, some)
-            found.update((key, one) for key, one in zip(some, answers, strict=False) if one)
+    async def _ask_leaders(
+        self, keys: Iterable[SharePartitionKey]
+    ) -> dict[SharePartitionKey, Jobs]:
+        by_leader: dict[int, list[SharePartitionKey]] = collections.defaultdict(list)
+        async for key in pacing.paced(keys):
+            by_leader[self._context.leader(key.topic_id, key.partition).leader_id].append(key)
+        found: dict[SharePartitionKey, Jobs] = {}
 
-    await pacing.gather(ask, filter(parts.peers.alive, by_leader))
-    return found
+        async def ask(node_id: int) -> None:
+            for at in range(0, len(by_leader[node_id]), MAX_PARTITIONS):
+                some = by_leader[node_id][at : at + MAX_PARTITIONS]
+                with contextlib.suppress(NoResponse, KafkaError):
+                    answers = await self._calls.ask(node_id, SHARE_JOBS, some)
+                    found.update((key, one) for key, one in zip(some, answers, strict=False) if one)
 
+        await pacing.gather(ask, filter(self._peers.alive, by_leader))
+        return found
 
-async def _request(
-    parts: BrokerComponents, context: BrokerContext, node_id: int, keys: list[SharePartitionKey]
-) -> Sequence[Jobs | None]:
-    body = msgspec.msgpack.encode(keys)
-    try:
-        if node_id == context.me:
-            return _ANSWERS.decode(await serve(parts, context, body))
-        return _ANSWERS.decode(
-            await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-        )
-    except (PeerLost, TimeoutError, KafkaError, msgspec.MsgspecError):  # such as an older broker
-        return ()
+    async def serve(self, keys: list[SharePartitionKey]) -> list[Jobs | None]:
+        """Answer for each share-partition in order, with None for one that is not loaded here."""
 
-
-async def serve(parts: BrokerComponents, context: BrokerContext, body: bytes) -> bytes:
-    """Answer for each share-partition in order, with None for one that is not loaded here."""
-
-    async def count(key: SharePartitionKey) -> Jobs | None:
-        topic = context.image.topics_by_id.get(key.topic_id)
-        if topic is None or (shared := context.share_sessions.find_loaded(key)) is None:
+        async def count(key: SharePartitionKey) -> Jobs | None:
+            topic = self._context.image.topics_by_id.get(key.topic_id)
+            if topic is None or (shared := self._context.share_sessions.find_loaded(key)) is None:
+                return None
+            if (partition := self._replica_manager.get(key.topic_id, key.partition)) is None:
+                return None
+            forecast = self._forecast_of(topic, partition)
+            with contextlib.suppress(KafkaError):
+                return await shared.count_jobs(partition, forecast.kept_until_ms)
             return None
-        if (partition := parts.replica_manager.get(key.topic_id, key.partition)) is None:
-            return None
-        forecast = Forecast(parts, topic, partition)
-        with contextlib.suppress(KafkaError):
-            return await shared.count_jobs(partition, forecast.kept_until_ms)
-        return None
 
-    return msgspec.msgpack.encode(await pacing.gather(count, _KEYS.decode(body)))
+        return await pacing.gather(count, keys)

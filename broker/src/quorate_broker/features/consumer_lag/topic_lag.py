@@ -9,25 +9,21 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection
 
-from quorate_broker.features.consumer_lag import group_explanation, unread_records
+from quorate_broker.features.consumer_lag.group_explanation import GroupExplainer
 from quorate_broker.features.consumer_lag.unread_records import Query
-from quorate_broker.interfaces.kafka.broker_context import BrokerContext
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 TIMEOUT_S = 2.0
 
 
-async def measure(
-    parts: BrokerComponents, context: BrokerContext, group_id: str, names: Collection[str]
-) -> int | None:
+async def measure(explainer: GroupExplainer, group_id: str, names: Collection[str]) -> int | None:
     """Return the group's lag, or None if a topic is missing or a broker does not answer."""
-    topics = [context.image.topics.get(name) for name in sorted(set(names))]
+    topics = [explainer.context.image.topics.get(name) for name in sorted(set(names))]
     if not topics or None in topics:
         return None
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            committed = await _committed(parts, context, group_id)
+            committed = await _committed(explainer, group_id)
             queries = [
                 Query(
                     str(topic.id), partition.index, committed.get((topic.name, partition.index), 0)
@@ -35,7 +31,7 @@ async def measure(
                 for topic in filter(None, topics)
                 for partition in topic.partitions
             ]
-            unread = await unread_records.ask(parts, queries)
+            unread = await explainer.unread.ask(queries)
     except (KafkaError, TimeoutError):
         return None
     if len(unread) < len(queries):
@@ -43,11 +39,9 @@ async def measure(
     return sum(one.behind(query.offset) for query, one in unread.items())
 
 
-async def _committed(
-    parts: BrokerComponents, context: BrokerContext, group_id: str
-) -> dict[tuple[str, int], int]:
+async def _committed(explainer: GroupExplainer, group_id: str) -> dict[tuple[str, int], int]:
     try:
-        found = await group_explanation.explain(parts, context, group_id)
+        found = await explainer.explain(group_id, with_trends=False)
     except KafkaError as error:
         if error.code is ErrorCode.GROUP_ID_NOT_FOUND:
             return {}

@@ -1,7 +1,7 @@
 """Asks partition leaders how many records follow an offset, and how long those records are
 retained.
 
-A query stays unanswered if the request times out, or if the leader's version does not support it.
+A query stays unanswered if the request times out, or if the partition has no leader.
 Finding an unread record's timestamp may require a disk read, so the leader does this only if the
 query asks for it. Next: `lag_monitor`.
 """
@@ -13,21 +13,23 @@ import collections
 import itertools
 import uuid
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
-
-import msgspec
 
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.wire import batch
 from quorate_broker.interfaces.kafka.context import is_remote
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
+from quorate_broker.runtime.feature_ports import Store
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager, group_name
 from quorate_broker.runtime.settings.component_settings import topic_retention
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import paced
 
-METHOD = "unread-records"
 TIMEOUT_MS = 5_000
 STORE_TIMEOUT_MS = 2_000
 MAX_QUERIES = 250
@@ -66,62 +68,113 @@ class UnreadRecords(NamedTuple):
         return max(0, self.high_watermark - max(offset, self.start_offset))
 
 
-async def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    """Answer each query in order, with None for a partition that this broker does not lead."""
-    queries = msgspec.msgpack.decode(body, type=list[Query])
-    if len(queries) > MAX_QUERIES or sum(one.with_time for one in queries) > MAX_TIMES:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"more than {MAX_QUERIES} queries")
-    async with asyncio.TaskGroup() as tasks:
-        remote = {
-            query: tasks.create_task(_answer(parts, query))
-            for query in queries
-            if query.with_time and _is_remote(parts, query)
-        }
-        answers = [
-            await (remote.get(query) or _answer(parts, query)) async for query in paced(queries)
-        ]
-    return msgspec.msgpack.encode(answers)
+UNREAD_RECORDS = Method[Sequence[Query], list[UnreadRecords | None]]("unread-records", TIMEOUT_MS)
 
 
-def _is_remote(parts: BrokerComponents, query: Query) -> bool:
-    """Whether the first unread record is only in the object store."""
-    found = parts.replica_manager.get(uuid.UUID(query.topic_id), query.partition)
-    return found is not None and is_remote(found.state, max(query.offset, found.state.start_offset))
+@dataclass(eq=False, kw_only=True)
+class UnreadLookup:
+    """Sends queries to the leaders of partitions, and answers those that this broker receives."""
 
+    dynamic_config: DynamicConfig
+    peers: Peers
+    calls: Calls
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    tiering: Store
 
-async def _answer(parts: BrokerComponents, query: Query) -> UnreadRecords | None:
-    topic = parts.controller.image.topics_by_id.get(uuid.UUID(query.topic_id))
-    partition = topic and parts.replica_manager.get(topic.id, query.partition)
-    if topic is None or not partition or not partition.is_leader:
-        return None
-    log = partition.log
-    state = partition.state
-    offset = max(query.offset, state.start_offset)
-    retention_ms = topic_retention(topic.effective_config(parts.settings)).ms
-    kept_until_ms = -1
-    if retention_ms >= 0 and state.local_start_offset <= offset < state.high_watermark:
-        kept_until_ms = _kept_until_ms(log.newest_ms_around(offset), retention_ms)
-    found = UnreadRecords(
-        start_offset=state.start_offset,
-        high_watermark=state.high_watermark,
-        newest_ms=log.segments[-1].max_timestamp if log.segments else -1,
-        kept_until_ms=kept_until_ms,
-    )
-    if not query.with_time or not found.behind(offset):
+    async def ask(self, queries: Iterable[Query]) -> dict[Query, UnreadRecords]:
+        """Send the queries to the partition leaders. The result omits unanswered queries."""
+        by_leader: dict[int, list[Query]] = collections.defaultdict(list)
+        async for query in paced(queries):
+            group = group_name(uuid.UUID(query.topic_id), query.partition)
+            by_leader[self.leaders.get(group).leader_id].append(query)
+        found: dict[Query, UnreadRecords] = {}
+
+        async def ask_one(node_id: int) -> None:
+            async for some in paced(_split(by_leader[node_id])):
+                answers = await self._request(node_id, some)
+                found.update(
+                    (query, answer)
+                    for query, answer in zip(some, answers, strict=False)
+                    if answer is not None
+                )
+
+        async with asyncio.TaskGroup() as tasks:
+            for node_id in by_leader:
+                if self.peers.alive(node_id):
+                    tasks.create_task(ask_one(node_id))
         return found
-    try:
-        if not is_remote(state, offset):
-            return found._replace(first_ms=_find_first_ms(await _read_local(partition, offset)))
-        remote = parts.store.remote_partition(topic.id, query.partition)
-        async with asyncio.timeout(STORE_TIMEOUT_MS / 1000):
-            span = await remote.load_span(offset)
-            first_ms = _find_first_ms([await remote.load_block(span, offset)])
-    except (KafkaError, TimeoutError):  # the leader has changed, or the record is not available
-        return None
-    return found._replace(
-        first_ms=span.max_timestamp if first_ms < 0 else first_ms,  # a block may end with markers
-        kept_until_ms=_kept_until_ms(span.newest_ms, retention_ms),
-    )
+
+    async def _request(
+        self, node_id: int, queries: Sequence[Query]
+    ) -> Sequence[UnreadRecords | None]:
+        try:
+            return await self.calls.ask(node_id, UNREAD_RECORDS, queries)
+        except (NoResponse, KafkaError):
+            return ()
+
+    async def serve(self, queries: Sequence[Query]) -> list[UnreadRecords | None]:
+        """Answer each query in order, with None for a partition that this broker does not lead."""
+        if len(queries) > MAX_QUERIES or sum(one.with_time for one in queries) > MAX_TIMES:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"more than {MAX_QUERIES} queries")
+        # An invalid topic ID must fail here, because the task group would wrap its error.
+        stored = [query for query in queries if self._is_remote(query)]
+        async with asyncio.TaskGroup() as tasks:
+            remote = {query: tasks.create_task(self._answer(query)) for query in stored}
+            return [
+                await (remote.get(query) or self._answer(query)) async for query in paced(queries)
+            ]
+
+    def _is_remote(self, query: Query) -> bool:
+        """Whether the query asks for the time of a record that is only in the object store."""
+        topic_id = uuid.UUID(query.topic_id)
+        found = self.replica_manager.get(topic_id, query.partition) if query.with_time else None
+        return found is not None and is_remote(
+            found.state, max(query.offset, found.state.start_offset)
+        )
+
+    async def _answer(self, query: Query) -> UnreadRecords | None:
+        topic = self.controller.image.topics_by_id.get(uuid.UUID(query.topic_id))
+        partition = topic and self.replica_manager.get(topic.id, query.partition)
+        if topic is None or not partition or not partition.is_leader:
+            return None
+        log = partition.log
+        state = partition.state
+        offset = max(query.offset, state.start_offset)
+        retention_ms = topic_retention(topic.effective_config(self.dynamic_config.current)).ms
+        kept_until_ms = -1
+        if retention_ms >= 0 and state.local_start_offset <= offset < state.high_watermark:
+            kept_until_ms = _kept_until_ms(log.newest_ms_around(offset), retention_ms)
+        found = UnreadRecords(
+            start_offset=state.start_offset,
+            high_watermark=state.high_watermark,
+            newest_ms=log.segments[-1].max_timestamp if log.segments else -1,
+            kept_until_ms=kept_until_ms,
+        )
+        if not query.with_time or not found.behind(offset):
+            return found
+        try:
+            if not is_remote(state, offset):
+                return found._replace(first_ms=_find_first_ms(await _read_local(partition, offset)))
+            remote = self.tiering.remote_partition(topic.id, query.partition)
+            async with asyncio.timeout(STORE_TIMEOUT_MS / 1000):
+                span = await remote.load_span(offset)
+                first_ms = _find_first_ms([await remote.load_block(span, offset)])
+        except (KafkaError, TimeoutError):  # the leader has changed, or the record is not available
+            return None
+        return found._replace(
+            first_ms=span.max_timestamp
+            if first_ms < 0
+            else first_ms,  # a block may end with markers
+            kept_until_ms=_kept_until_ms(span.newest_ms, retention_ms),
+        )
+
+
+def _split(queries: Sequence[Query]) -> Iterator[Sequence[Query]]:
+    size = MAX_TIMES if any(one.with_time for one in queries) else MAX_QUERIES
+    for at in range(0, len(queries), size):
+        yield queries[at : at + size]
 
 
 def _kept_until_ms(newest_ms: int, retention_ms: int) -> int:
@@ -148,47 +201,3 @@ def _find_first_ms(buffers: Sequence[memoryview]) -> int:
         time_ms = header.base_timestamp if is_first else header.max_timestamp
         return time_ms if time_ms > 0 else -1
     return -1
-
-
-async def ask(parts: BrokerComponents, queries: Iterable[Query]) -> dict[Query, UnreadRecords]:
-    """Send the queries to the partition leaders. Unanswered queries are left out of the result."""
-    by_leader: dict[int, list[Query]] = collections.defaultdict(list)
-    async for query in paced(queries):
-        group = group_name(uuid.UUID(query.topic_id), query.partition)
-        by_leader[parts.leaders.get(group).leader_id].append(query)
-    found: dict[Query, UnreadRecords] = {}
-
-    async def ask_one(node_id: int) -> None:
-        async for some in paced(_split(by_leader[node_id])):
-            answers = await _request(parts, node_id, some)
-            found.update(
-                (query, answer)
-                for query, answer in zip(some, answers, strict=False)
-                if answer is not None
-            )
-
-    async with asyncio.TaskGroup() as tasks:
-        for node_id in by_leader:
-            if parts.peers.alive(node_id):
-                tasks.create_task(ask_one(node_id))
-    return found
-
-
-def _split(queries: Sequence[Query]) -> Iterator[Sequence[Query]]:
-    size = MAX_TIMES if any(one.with_time for one in queries) else MAX_QUERIES
-    for at in range(0, len(queries), size):
-        yield queries[at : at + size]
-
-
-async def _request(
-    parts: BrokerComponents, node_id: int, queries: Sequence[Query]
-) -> Sequence[UnreadRecords | None]:
-    body = msgspec.msgpack.encode(queries)
-    try:
-        if node_id == parts.peers.me.node_id:
-            answer = await serve(parts, body)
-        else:
-            answer = await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-        return msgspec.msgpack.decode(answer, type=list[UnreadRecords | None])
-    except (PeerLost, TimeoutError, KafkaError, msgspec.MsgspecError):
-        return ()

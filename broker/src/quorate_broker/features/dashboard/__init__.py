@@ -9,8 +9,5 @@
     answers   answers the `questions` of the broker that serves a page
     history   records the last hour of the plots, also while no page is open
 
-A broker imports only `entry` and `history` until somebody opens the page.
+A broker imports only `entry`, `history` and `questions` until somebody opens the page.
 """
-
-PEER_METHOD = "dashboard"
-"""The name of the inter-broker request that carries the messages of the module `questions`."""

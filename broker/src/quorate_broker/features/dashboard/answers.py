@@ -18,15 +18,17 @@ from quorate_broker.core.groups.commands import ListGroups
 from quorate_broker.core.groups.group_report import ListPositions
 from quorate_broker.core.groups.share import summary
 from quorate_broker.core.groups.share.commands import FetchShareOffsets
-from quorate_broker.features.dashboard import PEER_METHOD, questions
+from quorate_broker.features.dashboard import questions
 from quorate_broker.features.dashboard.backend import Backend
 from quorate_broker.features.dashboard.questions import Group, Logs, Position, Question
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.net.clients import on_behalf
-from quorate_broker.interfaces.net.peers.peers import PeerLost
+from quorate_broker.interfaces.net.peers.calls import Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Pacer, paced
 
+Q = TypeVar("Q")
 T = TypeVar("T")
 
 CLIENT_ID = "quorate-dashboard"
@@ -35,41 +37,35 @@ MAX_POSITIONS = 20_000
 
 
 async def ask(
-    backend: Backend, node_id: int, question: Question, kind: type[T], timeout_ms: int
+    backend: Backend, node_id: int, method: Method[Q, T], question: Q, timeout_ms: int
 ) -> T:
     """Return the answer of a broker, which may be this one. Raises KafkaError."""
     if node_id < 0:
         raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
-    body = msgspec.msgpack.encode(question)
+    local_timeout_s = timeout_ms / 1000 if node_id == backend.context.me else None
     try:
-        if node_id == backend.context.me:
-            async with asyncio.timeout(timeout_ms / 1000):
-                answer = await serve(backend, body)
-        else:
-            answer = await backend.peers.request(node_id, PEER_METHOD, body, timeout_ms=timeout_ms)
-    except (PeerLost, TimeoutError) as error:
-        raise KafkaError(
-            ErrorCode.NETWORK_EXCEPTION, f"broker {node_id} did not answer in time"
-        ) from error
-    return msgspec.msgpack.decode(answer, type=kind)
+        async with asyncio.timeout(
+            local_timeout_s
+        ):  # a call to this broker has no limit of its own
+            return await backend.calls.ask(node_id, method, question, timeout_ms=timeout_ms)
+    except (NoResponse, TimeoutError) as error:
+        message = f"broker {node_id} did not answer in time"
+        raise KafkaError(ErrorCode.NETWORK_EXCEPTION, message) from error
 
 
-async def serve(backend: Backend, body: bytes) -> bytes:
-    """Answer an encoded question. Raises KafkaError."""
-    question: Question = msgspec.msgpack.decode(body, type=Question)
-    answer: object
+async def serve(backend: Backend, question: Question) -> object:
+    """Answer a question. Raises KafkaError."""
     match question:
         case on_behalf.RunRequest():
-            answer = await on_behalf.run(backend.context, question, CLIENT_ID)
+            return await on_behalf.run(backend.context, question, CLIENT_ID)
         case questions.AskCounters():
-            answer = backend.counters()
+            return backend.counters()
         case questions.AskEvents():
-            answer = backend.events()
+            return backend.events()
         case questions.AskLogs():
-            answer = await _list_logs(backend, question.topics)
+            return await _list_logs(backend, question.topics)
         case questions.AskGroups():
-            answer = await _list_groups(backend)
-    return msgspec.msgpack.encode(answer)
+            return await _list_groups(backend)
 
 
 async def _list_logs(backend: Backend, names: list[str] | None) -> Logs:

@@ -14,7 +14,7 @@ from quorate_broker.features.search.worker import SearchWorker
 from quorate_broker.interfaces.admin.context import AdminView
 from quorate_broker.interfaces.admin.view import Overview
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
-from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.runtime.events.timeline import Event
 
 
@@ -34,7 +34,7 @@ class Backend(Protocol):
     def history(self) -> History: ...
 
     @property
-    def peers(self) -> Peers: ...
+    def calls(self) -> Calls: ...
 
     @property
     def registry(self) -> Loader: ...

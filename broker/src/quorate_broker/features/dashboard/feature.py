@@ -5,10 +5,17 @@ from __future__ import annotations
 import functools
 from typing import TYPE_CHECKING
 
-from quorate_broker.features.dashboard import PEER_METHOD, history
+from quorate_broker.features.dashboard import history
+from quorate_broker.features.dashboard.questions import QUESTIONS, Question
 from quorate_broker.features.dashboard.shown import ShownFeatures
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import Feature, JoinedBroker, Requests, Tasks
+from quorate_broker.runtime.feature import (
+    Feature,
+    JoinedBroker,
+    Tasks,
+    refusing_bad_values,
+)
+from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -62,11 +69,12 @@ class DashboardFeature(Feature):
     def tasks(self) -> Tasks:
         if not self.broker.resources.environment.listens:  # no page can be opened
             return {}
-        recorder = history.Recorder(self._history, self.broker.parts.peers, _Figures(self.broker))
+        recorder = history.Recorder(self._history, self.broker.parts.calls, _Figures(self.broker))
         return {"dashboard history": recorder.run()}
 
-    def requests(self) -> Requests:
-        return {PEER_METHOD: self._serve, history.METHOD: self._history.serve}
+    def prepare(self, resources: BrokerResources) -> None:
+        resources.calls.handle(QUESTIONS, refusing_bad_values(self._serve))
+        resources.calls.handle(history.REQUESTS, refusing_bad_values(self._history.serve))
 
     async def close(self) -> None:
         if self._survey is not None:
@@ -83,13 +91,13 @@ class DashboardFeature(Feature):
 
         admin.add_middleware(Entry, settings=lambda: self._view.settings, dashboard=load)
 
-    async def _serve(self, body: bytes) -> bytes:
+    async def _serve(self, question: Question) -> object:
         """Answer the broker that serves a page. Raises KafkaError."""
         await lazy_imports.prepare("features.dashboard.answers", "features.dashboard.survey")
         await lazy_imports.prepare("features.dashboard.on_broker")
         from quorate_broker.features.dashboard import answers
 
-        return await answers.serve(self._load_survey().backend, body)
+        return await answers.serve(self._load_survey().backend, question)
 
     def _load_survey(self) -> Survey:
         if not self._view.serving:
@@ -102,6 +110,22 @@ class DashboardFeature(Feature):
             from quorate_broker.features.dashboard.on_broker import NodeBackend
             from quorate_broker.features.dashboard.survey import Survey
 
-            backend = NodeBackend(self.broker, self._shown, self._history, self._started_ms)
+            broker = self.broker
+            parts = broker.parts
+            backend = NodeBackend(
+                dynamic_config=parts.dynamic_config,
+                peers=parts.peers,
+                controller=parts.controller,
+                leaders=parts.leaders,
+                replica_manager=parts.replica_manager,
+                disks=parts.disks,
+                calls=parts.calls,
+                context=broker.context,
+                view=self._view,
+                features=self._shown,
+                history=self._history,
+                timeline=broker.timeline,
+                started_ms=self._started_ms,
+            )
             self._survey = Survey(backend)
         return self._survey

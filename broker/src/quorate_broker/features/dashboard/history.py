@@ -12,16 +12,12 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Sequence
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 import msgspec
 
-from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
-from quorate_broker.shared.errors import KafkaError
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
 
-T = TypeVar("T")
-
-METHOD = "dashboard-history"
 INTERVAL_S = 10
 """An hour then has 360 samples, which is about one for each pixel of a plot's width."""
 KEPT_S = 3_600
@@ -51,6 +47,14 @@ class Rates(msgspec.Struct, frozen=True):
     sync_ms: float | None = None
 
 
+REQUESTS = Method[bytes, Rates | list[Sample]]("dashboard-history")
+"""The call as a broker serves it. Its request is not always MessagePack."""
+COPY = Method[bytes, list[Sample]](REQUESTS.name, TIMEOUT_MS)
+"""Returns all samples. The request is `_SAMPLES`."""
+COLLECT = Method[list[Sample], Rates](REQUESTS.name, TIMEOUT_MS)
+"""Passes on the previous sample, and returns the broker's rates. Only other brokers are asked."""
+
+
 class History:
     """The samples, oldest first, and this broker's own part of the next one."""
 
@@ -58,13 +62,13 @@ class History:
         self.own = Rates()
         self.samples: deque[Sample] = deque(maxlen=MAX_SAMPLES)
 
-    def serve(self, body: bytes) -> bytes:
+    async def serve(self, body: bytes) -> Rates | list[Sample]:
         """Answer another broker's `Recorder`."""
         if body == _SAMPLES:
-            return msgspec.msgpack.encode(list(self.samples))
-        for sample in msgspec.msgpack.decode(body, type=list[Sample]):
+            return list(self.samples)
+        for sample in COLLECT.request.decode(body):
             self.add(sample)
-        return msgspec.msgpack.encode(self.own)
+        return self.own
 
     def add(self, sample: Sample) -> None:
         while self.samples and self.samples[-1].at_ms >= sample.at_ms:  # the clock was set back
@@ -132,9 +136,9 @@ def choose_collector(reachable: Sequence[int], leader_id: int) -> int:
 class Recorder:
     """Fills a `History`."""
 
-    def __init__(self, history: History, peers: Peers, source: Source) -> None:
+    def __init__(self, history: History, calls: Calls, source: Source) -> None:
         self._history = history
-        self._peers = peers
+        self._calls = calls
         self._source = source
         self._now = asyncio.get_running_loop().time
 
@@ -159,9 +163,9 @@ class Recorder:
             has_copied = has_copied or await self._copy(others)
 
     async def _collect(self, others: Sequence[int], previous: list[Sample]) -> Sample:
-        body = msgspec.msgpack.encode(previous)
         began_s = self._now()
-        answers = await asyncio.gather(*(self._ask(one, body, Rates) for one in others))
+        responses = await self._calls.ask_all(others, COLLECT, previous)
+        answers = [responses.received.get(one) for one in others]
         round_trip_ms = 1_000 * (self._now() - began_s)
         sample = combine(self._source.wall_ms(), [self._history.own, *answers], round_trip_ms)
         self._history.add(sample)
@@ -169,13 +173,6 @@ class Recorder:
 
     async def _copy(self, others: Sequence[int]) -> bool:
         """Take over the longest history of the other brokers. Return whether any has answered."""
-        found = await asyncio.gather(*(self._ask(one, _SAMPLES, list[Sample]) for one in others))
-        self._history.prepend(max((one or [] for one in found), key=len, default=[]))
-        return any(one is not None for one in found)
-
-    async def _ask(self, node_id: int, body: bytes, kind: type[T]) -> T | None:
-        try:
-            answer = await self._peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-            return msgspec.msgpack.decode(answer, type=kind)
-        except (PeerLost, TimeoutError, KafkaError, msgspec.MsgspecError):
-            return None
+        found = (await self._calls.ask_all(others, COPY, _SAMPLES)).received
+        self._history.prepend(max(found.values(), key=len, default=[]))
+        return bool(found)

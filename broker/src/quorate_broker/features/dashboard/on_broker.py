@@ -5,56 +5,69 @@ from __future__ import annotations
 import dataclasses
 import uuid
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 
-from quorate_broker.features.consumer_lag import unread_records
 from quorate_broker.features.consumer_lag.unread_records import Query
 from quorate_broker.features.dashboard.disk_probe import DiskProbe
 from quorate_broker.features.dashboard.history import History
 from quorate_broker.features.dashboard.questions import Counters, Log, Position
 from quorate_broker.features.dashboard.shown import ShownFeatures
 from quorate_broker.features.search.worker import SearchWorker
+from quorate_broker.interfaces.admin.context import AdminView
 from quorate_broker.interfaces.admin.view import Overview
-from quorate_broker.runtime.events.timeline import Event
-from quorate_broker.runtime.feature import JoinedBroker
+from quorate_broker.interfaces.kafka.broker_context import BrokerContext
+from quorate_broker.interfaces.net.peers.calls import Calls
+from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.runtime.events.timeline import Event, Timeline
 from quorate_broker.runtime.maintenance import disk_usage
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared.bounded_map import BoundedMap
+from quorate_broker.shared.config import DynamicConfig
 
 MAX_TIMESTAMPS = 2_000
 
 
+@dataclass(eq=False, kw_only=True)
 class NodeBackend:
     """Reads one broker's state for the dashboard."""
 
-    def __init__(
-        self, broker: JoinedBroker, features: ShownFeatures, history: History, started_ms: int
-    ) -> None:
-        self.context = broker.context
-        self.view = broker.resources.view
-        self.features = features
-        self.history = history
-        self.peers = broker.parts.peers
-        self.registry = features.registry.loader
+    dynamic_config: DynamicConfig
+    peers: Peers
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    disks: Disks
+    calls: Calls
+    context: BrokerContext
+    view: AdminView
+    features: ShownFeatures
+    history: History
+    timeline: Timeline
+    started_ms: int
+
+    def __post_init__(self) -> None:
+        self.registry = self.features.registry.loader
         self.search_worker = SearchWorker()
-        self._parts = broker.parts
-        self._timeline = broker.timeline
-        self._probe = DiskProbe(broker.parts.disks, broker.parts.settings.data_dir)
-        self._started_ms = started_ms
+        self._probe = DiskProbe(self.disks, self.dynamic_config.current.data_dir)
         self._counted_at = (-1, -1)
         """The versions of the leaders and of the metadata for which the replicas were counted."""
         self._replicas = self._leaders = 0
         self._timestamps: BoundedMap[Query, int] = BoundedMap(MAX_TIMESTAMPS)
 
     def counters(self) -> Counters:
-        manager = self._parts.replica_manager
+        manager = self.replica_manager
         manager.refresh()
-        versions = self._parts.leaders.version, self.context.image.version
+        versions = self.leaders.version, self.context.image.version
         if versions != self._counted_at:
             self._counted_at = versions
             self._count_replicas()
-        disk = disk_usage.measure(self._parts.settings.data_dir)
+        disk = disk_usage.measure(self.dynamic_config.current.data_dir)
         return Counters(
-            started_ms=self._started_ms,
-            admin_port=self._parts.settings.admin_port,
+            started_ms=self.started_ms,
+            admin_port=self.dynamic_config.current.admin_port,
             disk_free=disk.free,
             disk_total=disk.total,
             replicas=self._replicas,
@@ -66,7 +79,7 @@ class NodeBackend:
 
     def overview(self) -> Overview:
         found = self.view.overview()
-        controller = self._parts.controller
+        controller = self.controller
         members = tuple(
             member
             if self.peers.alive(member.node_id)
@@ -79,7 +92,7 @@ class NodeBackend:
 
     def _count_replicas(self) -> None:
         me = self.context.me
-        peek = self._parts.replica_manager.peek
+        peek = self.replica_manager.peek
         held = [
             peek(topic.id, info.index)
             for topic in self.context.image.topics.values()
@@ -90,10 +103,10 @@ class NodeBackend:
         self._leaders = sum(one is not None and one.is_leader for one in held)
 
     def events(self) -> Sequence[Event]:
-        return list(self._timeline.events)
+        return list(self.timeline.events)
 
     def led_log(self, topic_id: uuid.UUID, index: int) -> Log | None:
-        partition = self._parts.replica_manager.peek(topic_id, index)
+        partition = self.replica_manager.peek(topic_id, index)
         if partition is None or not partition.is_leader:
             return None
         state = partition.state
@@ -115,7 +128,7 @@ class NodeBackend:
             if position.topic in topics
         }
         new = {query for query in queries.values() if query not in known}
-        for query, unread in (await unread_records.ask(self._parts, new)).items():
+        for query, unread in (await self.features.consumer_lag.unread.ask(new)).items():
             if unread.first_ms >= 0:
                 known[query] = unread.first_ms
         return {one: known[query] for one, query in queries.items() if query in known}

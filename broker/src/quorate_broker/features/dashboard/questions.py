@@ -5,9 +5,13 @@ Read next: `answers`.
 
 from __future__ import annotations
 
+from typing import Annotated
+
 import msgspec
 
 from quorate_broker.interfaces.net.clients.on_behalf import RunRequest
+from quorate_broker.interfaces.net.peers.calls import Method
+from quorate_broker.runtime.events.timeline import Event
 
 
 class AskCounters(msgspec.Struct, frozen=True, tag="counters"):
@@ -88,3 +92,13 @@ class Group(msgspec.Struct, frozen=True):
     positions: list[Position]
     directions: dict[str, str] = {}
     """The topics in which the group is `falling-behind` or `catching-up`."""
+
+
+QUESTIONS = Method[Question, object]("dashboard")
+"""The call as a broker serves it. The following methods give each question its type of answer."""
+RUN_REQUEST = Method[RunRequest, Annotated[bytes, "wrapped in MessagePack"]](QUESTIONS.name)
+COUNTERS = Method[AskCounters, Counters](QUESTIONS.name)
+EVENTS = Method[AskEvents, list[Event]](QUESTIONS.name)
+LOGS = Method[AskLogs, Logs](QUESTIONS.name)
+GROUPS = Method[AskGroups, list[msgspec.Raw]](QUESTIONS.name)
+"""Each item is an encoded `Group`, so that both sides can pause between two groups."""

@@ -22,12 +22,14 @@ from quorate_broker.features.backups.store_routes import BackupList, StoredBacku
 from quorate_broker.features.dashboard import answers, questions
 from quorate_broker.features.dashboard.backend import Backend
 from quorate_broker.features.dashboard.history import Sample
-from quorate_broker.features.dashboard.questions import Counters, Group, Logs, Question
+from quorate_broker.features.dashboard.questions import Counters, Group, Logs
 from quorate_broker.features.processors import routes as processors
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.events.timeline import Event
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.pacing import paced
 
+Q = TypeVar("Q")
 T = TypeVar("T")
 
 COUNTERS_TIMEOUT_MS = 700
@@ -127,18 +129,20 @@ class Survey:
     async def logs(self, topics: list[str] | None) -> Logs:
         """Ask the leaders for the current logs of these topics, or of all topics."""
         logs: Logs = {}
-        for led in (await self._ask_all(questions.AskLogs(topics), Logs, TIMEOUT_MS)).values():
+        for led in (
+            await self._ask_all(questions.LOGS, questions.AskLogs(topics), TIMEOUT_MS)
+        ).values():
             for name, partitions in led.items():
                 logs.setdefault(name, {}).update(partitions)
         return logs
 
-    async def _ask_all(self, question: Question, kind: type[T], timeout_ms: int) -> dict[int, T]:
+    async def _ask_all(self, method: Method[Q, T], question: Q, timeout_ms: int) -> dict[int, T]:
         found: dict[int, T] = {}
 
         async def ask(node_id: int) -> None:
             with contextlib.suppress(KafkaError):
                 found[node_id] = await answers.ask(
-                    self.backend, node_id, question, kind, timeout_ms
+                    self.backend, node_id, method, question, timeout_ms
                 )
 
         async with asyncio.TaskGroup() as tasks:
@@ -156,7 +160,9 @@ class Survey:
     async def _collect_counters(self) -> dict[int, Counters]:
         loop = asyncio.get_running_loop()
         began_s = loop.time()
-        found = await self._ask_all(questions.AskCounters(), Counters, COUNTERS_TIMEOUT_MS)
+        found = await self._ask_all(
+            questions.COUNTERS, questions.AskCounters(), COUNTERS_TIMEOUT_MS
+        )
         round_trip_ms = round((loop.time() - began_s) * 1000, 2) if len(found) > 1 else None
         self.admin_ports |= {node_id: one.admin_port for node_id, one in found.items()}
         now_ms = self.backend.context.clock.wall_ms()
@@ -176,7 +182,7 @@ class Survey:
         oldest = min(starts).node_id if starts else self.backend.context.me
         try:
             events = await answers.ask(
-                self.backend, oldest, questions.AskEvents(), list[Event], COUNTERS_TIMEOUT_MS
+                self.backend, oldest, questions.EVENTS, questions.AskEvents(), COUNTERS_TIMEOUT_MS
             )
         except KafkaError:
             events = list(self.backend.events())
@@ -184,7 +190,7 @@ class Survey:
 
     async def _collect_contents(self) -> Contents:
         coordinators = self.find_leaders(placement.TOPIC)
-        listed = await self._ask_all(questions.AskGroups(), list[msgspec.Raw], TIMEOUT_MS)
+        listed = await self._ask_all(questions.GROUPS, questions.AskGroups(), TIMEOUT_MS)
         unlisted = self.count_unlisted(placement.TOPIC, coordinators, listed)
         decoded = map(_GROUPS.decode, itertools.chain.from_iterable(listed.values()))
         groups = {one.name: one async for one in paced(decoded, in_background=True)}

@@ -26,6 +26,7 @@ from quorate_broker.core.wire import codec
 from quorate_broker.core.wire.apis import BY_REQUEST, ApiKey
 from quorate_broker.features.dashboard import answers
 from quorate_broker.features.dashboard.backend import Backend
+from quorate_broker.features.dashboard.questions import RUN_REQUEST
 from quorate_broker.features.dashboard.survey import Survey
 from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.decoding import RecordDecoder
@@ -71,7 +72,7 @@ class _Transport:
         version = versions.newest(request, version)
         question = on_behalf.encode(self.client, request, version)
         target = self.backend.context.me if node_id == ANY_BROKER else node_id
-        answer = await answers.ask(self.backend, target, question, bytes, RESPONSE_MS)
+        answer = await answers.ask(self.backend, target, RUN_REQUEST, question, RESPONSE_MS)
         response = BY_REQUEST[type(request)].response
         return await pacing.finish(codec.decode_in_steps(response, version, memoryview(answer)))
 

@@ -5,12 +5,10 @@ from __future__ import annotations
 import functools
 from typing import TYPE_CHECKING
 
-import msgspec
-
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
 from quorate_broker.features.erasure.jobs import Jobs
 from quorate_broker.features.erasure.shapes import (
-    DISK_SEARCH_METHOD,
+    DISK_SEARCH,
     DiskSearchReply,
     DiskSearchRequest,
     DiskSearchResult,
@@ -21,20 +19,23 @@ from quorate_broker.features.erasure.shapes import (
     StoreSurveyRequest,
     StoreSurveyResult,
 )
+from quorate_broker.features.tiering.feature import TieringFeature
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import Feature, Requests, Tasks
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
+    from quorate_broker.features.erasure.service.own_store import OwnStore
     from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
 
 class ErasureFeature(Feature):
     """Implements `routes.Erasure`."""
 
-    def __init__(self, view: NodeView) -> None:
+    def __init__(self, view: NodeView, tiering: TieringFeature) -> None:
         super().__init__(view)
+        self._tiering = tiering
         self._searches: Jobs[KeySearchResult] = Jobs()
         self._disk_searches: Jobs[DiskSearchResult] = Jobs()
         self._surveys: Jobs[StoreSurveyResult] = Jobs()
@@ -46,8 +47,9 @@ class ErasureFeature(Feature):
             "store surveys": self._surveys.run(),
         }
 
-    def requests(self) -> Requests:
-        return {DISK_SEARCH_METHOD: self._serve_disk_search}
+    def join(self, broker: JoinedBroker) -> None:
+        super().join(broker)
+        broker.parts.calls.handle(DISK_SEARCH, self._serve_disk_search)
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.erasure import routes
@@ -76,29 +78,48 @@ class ErasureFeature(Feature):
         job = await self._surveys.wait(job_id)
         return {"state": job.state, "error": job.error, "result": job.result}
 
-    async def _serve_disk_search(self, body: bytes) -> bytes:
+    async def _serve_disk_search(self, request: DiskSearchRequest) -> DiskSearchReply:
         self.require_serving()
-        job_id, asked = msgspec.msgpack.decode(body, type=DiskSearchRequest)
+        job_id, asked = request
         self._disk_searches.start(job_id, asked, functools.partial(self._search_disk, asked))
         job = await self._disk_searches.wait(job_id)
-        return msgspec.msgpack.encode(DiskSearchReply(job.error, job.result))
+        return DiskSearchReply(job.error, job.result)
 
     async def _search(self, asked: KeySearchRequest, client: Client) -> KeySearchResult:
         await lazy_imports.prepare("features.erasure.service.cluster_search")
-        from quorate_broker.features.erasure.service import cluster_search
+        from quorate_broker.features.erasure.service.cluster_search import ClusterSearch
 
         shows = self.broker.resources.authorizer.shows
         may_read = functools.partial(shows, client, Operation.READ, ResourceType.TOPIC)
-        return await cluster_search.search(self.broker, asked, self._serve_disk_search, may_read)
+        parts = self.broker.parts
+        search = ClusterSearch(parts.random, parts.calls, parts.controller, self._open_own_store())
+        return await search.search(asked, may_read)
 
     async def _search_disk(self, asked: KeySearchRequest) -> DiskSearchResult:
         await lazy_imports.prepare("features.erasure.service.disk_search")
         from quorate_broker.features.erasure.service import disk_search
 
-        return await disk_search.search(self.broker, asked)
+        resources = self.broker.resources
+        disk = resources.environment.disk
+        image = self.broker.parts.controller.image
+        return await disk_search.search(resources.datadir, disk, resources.disks, image, asked)
 
     async def _survey(self, asked: StoreSurveyRequest) -> StoreSurveyResult:
         await lazy_imports.prepare("features.erasure.service.own_store")
-        from quorate_broker.features.erasure.service import own_store
+        return await self._open_own_store().survey(asked)
 
-        return await own_store.survey(self.broker, asked)
+    def _open_own_store(self) -> OwnStore:
+        from quorate_broker.features.erasure.service.own_store import OwnStore
+
+        parts = self.broker.parts
+        return OwnStore(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            random=parts.random,
+            peers=parts.peers,
+            controller=parts.controller,
+            disks=parts.disks,
+            tiering=parts.store,
+            open_store=self.broker.resources.environment.open_store,
+            usage=self._tiering.usage,
+        )

@@ -6,7 +6,8 @@ from typing import Annotated, Literal, TypedDict
 
 import msgspec
 
-DISK_SEARCH_METHOD = "disk-search"
+from quorate_broker.interfaces.net.peers.calls import Method
+
 MAX_DEAD_CLUSTERS = 100
 """One request need not name more clusters than a backup lists as its ancestors."""
 
@@ -77,6 +78,9 @@ class DiskSearchReply(msgspec.Struct, frozen=True):
 
     error: str
     result: DiskSearchResult | None
+
+
+DISK_SEARCH = Method[DiskSearchRequest, DiskSearchReply]("disk-search")
 
 
 class StoreSurveyRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

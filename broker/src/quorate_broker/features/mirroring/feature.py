@@ -9,10 +9,15 @@ from typing import TYPE_CHECKING
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.features.mirroring.rules.shapes import MirrorStatus
-from quorate_broker.features.mirroring.service import METHOD
+from quorate_broker.features.mirroring.service import messages
 from quorate_broker.features.registry.feature import RegistryFeature
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import Feature, Requests, Tasks
+from quorate_broker.runtime.feature import (
+    Feature,
+    JoinedBroker,
+    Tasks,
+    refusing_bad_values,
+)
 from quorate_broker.shared import lazy_imports
 
 if TYPE_CHECKING:
@@ -36,8 +41,9 @@ class MirrorFeature(Feature):
     def tasks(self) -> Tasks:
         return {"mirrors": self._run()}
 
-    def requests(self) -> Requests:
-        return {METHOD: self._serve}
+    def join(self, broker: JoinedBroker) -> None:
+        super().join(broker)
+        broker.parts.calls.handle(messages.REQUESTS, refusing_bad_values(self._serve))
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.mirroring import routes
@@ -74,8 +80,8 @@ class MirrorFeature(Feature):
     async def statuses(self) -> list[MirrorStatus]:
         return await (await self.mirrors()).statuses()
 
-    async def _serve(self, body: bytes) -> bytes:
-        return await (await self._load()).serve(body)
+    async def _serve(self, request: messages.Request) -> object:
+        return await (await self._load()).serve(request)
 
     async def _load(self) -> MirrorService:
         if not lazy_imports.is_prepared(_SERVICE):
@@ -85,17 +91,39 @@ class MirrorFeature(Feature):
 
     def _get_service(self) -> MirrorService:
         if self._service is None:
-            from quorate_broker.features.mirroring.service.service import MirrorService
-
-            broker = self.broker
-            self._service = MirrorService(
-                broker.parts,
-                broker.context,
-                lambda: broker.disk_space.is_scarce,
-                lambda: self._registry.loader.backend,
-            )
+            self._service = self._build_service()
             self._needed.set()
         return self._service
+
+    def _build_service(self) -> MirrorService:
+        from quorate_broker.features.mirroring.service import replacement
+        from quorate_broker.features.mirroring.service.copier import Copier
+        from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
+        from quorate_broker.features.mirroring.service.service import MirrorService, stop_topic
+
+        broker = self.broker
+        parts = broker.parts
+        copier: Copier = Copier(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            random=parts.random,
+            controller=parts.controller,
+            replica_manager=parts.replica_manager,
+            holds=parts.backups,
+            stop=lambda *failure: stop_topic(local, *failure),
+            is_disk_scarce=lambda: broker.disk_space.is_scarce,
+            read_replaced=lambda request: replacement.read(local, request),
+        )
+        local = LocalCluster(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            peers=parts.peers,
+            calls=parts.calls,
+            controller=parts.controller,
+            context=broker.context,
+            find_progress=copier.progress,
+        )
+        return MirrorService(local, copier, parts.random, lambda: self._registry.loader.backend)
 
     async def _run(self) -> None:
         await self._needed.wait()

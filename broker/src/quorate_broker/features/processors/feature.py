@@ -6,7 +6,9 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from quorate_broker.features.consumer_lag import topic_lag
+from quorate_broker.features.consumer_lag.feature import ConsumerLagFeature
 from quorate_broker.interfaces.admin.flanking.flanking_registry import NodeReport, ProcessorReports
+from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.feature import Feature
 
 if TYPE_CHECKING:
@@ -15,6 +17,10 @@ if TYPE_CHECKING:
 
 class ProcessorFeature(Feature):
     """Implements `routes.Reports`."""
+
+    def __init__(self, view: NodeView, consumer_lag: ConsumerLagFeature) -> None:
+        super().__init__(view)
+        self._consumer_lag = consumer_lag
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.processors import routes
@@ -28,4 +34,4 @@ class ProcessorFeature(Feature):
         return await self.broker.flanking_nodes.processor_reports()
 
     async def count_unread(self, group: str, topics: Collection[str]) -> int | None:
-        return await topic_lag.measure(self.broker.parts, self.broker.context, group, topics)
+        return await topic_lag.measure(self._consumer_lag.explainer, group, topics)

@@ -99,7 +99,12 @@ class Topics:
         return f"old-partitions={self.history.old_partitions(partition.topic)}"
 
     async def read_notes(self, gateway: Gateway, topics: Mapping[str, Topic]) -> None:
-        """Apply the results of `note`. Without them, the partitions with offsets are old."""
+        """Learn from the group's commits how many partitions each topic had at the first start.
+
+        `--start-from latest` applies only to those partitions, and later ones are read from their
+        beginning. If no commit has a `note`, the count ends with the last partition that has an
+        offset.
+        """
         if self._options.start_from != "latest":
             return
         group = group_id(self._options.name)

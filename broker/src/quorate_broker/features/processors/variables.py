@@ -2,8 +2,8 @@
 
 Kubernetes sets a container's variables only when the container starts, but it keeps the files of a
 Secret or ConfigMap up to date. The operator therefore provides each such variable as a file too.
-It names the directory in a variable instead of an option, because an image of an older version
-would reject the option. Read next: `function_process`.
+It names the directory in a variable instead of an option, because users build their own images,
+and an image that does not know a variable ignores it. Read next: `function_process`.
 """
 
 from __future__ import annotations

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.metadata.conditions import Trouble
-from quorate_broker.features.proxy.consumers import PEER_METHOD
+from quorate_broker.features.proxy.consumers.forwarded import FORWARD, Forwarded
 from quorate_broker.features.proxy.produce.refusals import Refusals
 from quorate_broker.features.registry.feature import RegistryFeature
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import Feature, Requests
+from quorate_broker.runtime.feature import Feature, JoinedBroker, refusing_bad_values
 from quorate_broker.runtime.http_ports import HttpPorts
+from quorate_broker.runtime.membership.proxy_addresses import connected_brokers
 from quorate_broker.runtime.refusals import Finding
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import still_starting
@@ -20,7 +22,11 @@ if TYPE_CHECKING:
     from prometheus_client.core import Metric
     from starlette.applications import Starlette
 
+    from quorate_broker.features.proxy.consumers.calls import Reply
+    from quorate_broker.features.proxy.consumers.on_broker import LocalCluster
     from quorate_broker.features.proxy.on_broker import BrokerProxy
+    from quorate_broker.features.proxy.reading.on_broker import LocalBackend
+    from quorate_broker.features.proxy.reading.service import Reading
 
 
 class ProxyFeature(Feature):
@@ -32,14 +38,15 @@ class ProxyFeature(Feature):
         self._refusals: Refusals | None = None
         self._proxy: BrokerProxy | None = None
 
-    def requests(self) -> Requests:
-        return {PEER_METHOD: self._serve}
+    def join(self, broker: JoinedBroker) -> None:
+        super().join(broker)
+        broker.parts.calls.handle(FORWARD, refusing_bad_values(self._serve))
 
     def metrics(self) -> Iterable[Metric]:
         return self._refusals.metrics() if self._refusals else ()
 
     async def open_ports(self, ports: HttpPorts) -> None:
-        parts = ports.parts
+        parts = self.broker.parts
         settings = parts.settings
         finding = Finding(parts.conditions, Trouble.RECORDS_REFUSED)
         ports.stack.callback(finding.close)
@@ -60,10 +67,40 @@ class ProxyFeature(Feature):
         if self._ports is None or self._refusals is None:
             raise still_starting()
         if self._proxy is None:
+            parts = self.broker.parts
+            context = self.broker.context
             self._proxy = BrokerProxy(
-                self.broker, self._ports, self._registry.loader, self._refusals
+                dynamic_config=parts.dynamic_config,
+                clock=parts.clock,
+                memory=parts.memory,
+                quota_manager=parts.quota_manager,
+                context=context,
+                appends=context.forwarded_appends,
+                ports=self._ports,
+                registry=self._registry.loader,
+                refusals=self._refusals,
+                load_backend=self._load_backend,
+                load_cluster=self._load_cluster,
             )
         return self._proxy
+
+    def _load_backend(self) -> LocalBackend:
+        from quorate_broker.features.proxy.reading.on_broker import LocalBackend
+
+        return LocalBackend(self.broker.context, self.broker.parts.peers)
+
+    def _load_cluster(self, reading: Reading) -> LocalCluster:
+        from quorate_broker.features.proxy.consumers.on_broker import LocalCluster
+
+        parts = self.broker.parts
+        return LocalCluster(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            calls=parts.calls,
+            list_brokers=functools.partial(connected_brokers, parts),
+            flanking_nodes=self.broker.flanking_nodes,
+            reading=reading,
+        )
 
     async def _load_app(self) -> Starlette:
         return (await self._load()).app
@@ -81,9 +118,9 @@ class ProxyFeature(Feature):
         if self._proxy is not None:
             await self._proxy.close()
 
-    async def _serve(self, body: bytes) -> bytes:
+    async def _serve(self, asked: Forwarded) -> Reply:
         proxy = await self._load()
         await lazy_imports.prepare("features.proxy.consumers.service")
         from quorate_broker.features.proxy.consumers import on_broker
 
-        return await on_broker.serve(proxy.consumers.get(), self._registry.loader, body)
+        return await on_broker.serve(proxy.consumers.get(), self._registry.loader, asked)

@@ -6,9 +6,9 @@ import functools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from quorate_broker.features.registry import log_calls
 from quorate_broker.features.registry.entry import Loader
-from quorate_broker.features.registry.topic import METHOD
-from quorate_broker.runtime.feature import Feature, Requests
+from quorate_broker.runtime.feature import Feature, JoinedBroker, refusing_bad_values
 from quorate_broker.runtime.http_ports import HttpPorts
 from quorate_broker.shared import lazy_imports
 
@@ -33,13 +33,17 @@ class RegistryFeature(Feature):
     def leader(self) -> LogLeader:
         from quorate_broker.features.registry.topic.log_leader import LogLeader
 
-        return LogLeader(self.broker.parts)
+        return LogLeader(self.broker.parts.controller, self.broker.parts.replica_manager)
 
-    def requests(self) -> Requests:
-        return {METHOD: lambda body: self.leader.serve(body)}
+    def join(self, broker: JoinedBroker) -> None:
+        super().join(broker)
+        broker.parts.calls.handle(log_calls.REQUESTS, refusing_bad_values(self._serve))
+
+    async def _serve(self, request: log_calls.Request) -> object:
+        return await self.leader.serve(request)
 
     async def open_ports(self, ports: HttpPorts) -> None:
-        settings = ports.parts.settings
+        settings = self.broker.parts.settings
         if settings.registry_enable:
             is_required = settings.registry_authentication_required
             loader = self.loader
@@ -70,7 +74,15 @@ class RegistryFeature(Feature):
 
         parts = self.broker.parts
         ports = Ports(
-            LogClient(parts, self.leader),
+            LogClient(
+                dynamic_config=parts.dynamic_config,
+                clock=parts.clock,
+                random=parts.random,
+                peers=parts.peers,
+                calls=parts.calls,
+                controller=parts.controller,
+                leaders=parts.leaders,
+            ),
             self.loader.worker,
             self.broker.resources.authorizer,
             parts.quota_manager,

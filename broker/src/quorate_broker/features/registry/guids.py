@@ -27,7 +27,7 @@ def compute(start: bytes, metadata: Metadata | None, rule_set: RuleSet | None) -
 
 
 def compute_former(start: bytes, metadata: Metadata | None, rule_set: RuleSet | None) -> str:
-    """Return the GUID that earlier versions of Quorate gave to a copied schema."""
+    """Return the GUID of a copied schema in its former format, which stored records may use."""
     parts: list[str] = []
     if metadata:
         for path, tags in sorted((metadata.tags or {}).items()):

@@ -94,7 +94,7 @@ class Content(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", g
         return guids.compute(self._text_and_references(), self.metadata, self.rule_set)
 
     def compute_guids(self) -> list[str]:
-        """Return the GUID, followed by the one that earlier versions of Quorate computed."""
+        """Return the GUID, followed by the one in the former format (`guids.compute_former`)."""
         if self.metadata is None and self.rule_set is None:
             return [self.compute_guid()]
         former = guids.compute_former(self._text_and_references(), self.metadata, self.rule_set)
@@ -126,7 +126,7 @@ class Version(msgspec.Struct, frozen=True, gc=False):
     unknown: dict[str, msgspec.Raw] | None = None
     """The fields that another registry has added. They are kept when the record is rewritten."""
     other_guids: tuple[str, ...] = ()
-    """The GUIDs that Confluent's registry or an earlier version of Quorate gave to this schema."""
+    """Further GUIDs of this schema: that of Confluent's registry, and that of the former format."""
     timestamp_ms: int | None = None
     value_bytes: int = 0
     """The size of the record's value."""
@@ -140,7 +140,7 @@ class Version(msgspec.Struct, frozen=True, gc=False):
         fields = _FIELDS.decode(value)
         content = found.without_defaults()
         known = [found.guid or _stored_digest(fields), *content.compute_guids()]
-        if content.type == "PROTOBUF" and "e+" in content.schema:  # stored by an earlier version
+        if content.type == "PROTOBUF" and "e+" in content.schema:  # a stored text may have 1e+20
             text = tokens.without_plus_signs(content.schema)
             content = msgspec.structs.replace(content, schema=text)
             known.append(content.compute_guid())

@@ -26,13 +26,14 @@ from quorate_broker.features.registry import audit_lines, legacy, routes
 from quorate_broker.features.registry.calls import Call, Caller, Reply
 from quorate_broker.features.registry.entry import Statistics
 from quorate_broker.features.registry.errors import Code, RegistryError
+from quorate_broker.features.registry.log_calls import Position
 from quorate_broker.features.registry.operations import lookups, query
 from quorate_broker.features.registry.operations.request import Change, Request
 from quorate_broker.features.registry.parsing import Parser
 from quorate_broker.features.registry.permissions import Permissions
 from quorate_broker.features.registry.schemas.engine import SchemaEngine
 from quorate_broker.features.registry.schemas.model import InvalidSchemaError, SchemaError
-from quorate_broker.features.registry.store import Position, SchemaLog, Store
+from quorate_broker.features.registry.store import SchemaLog, Store
 from quorate_broker.features.registry.throttling import Meter
 from quorate_broker.shared import config, silence
 from quorate_broker.shared.clock import Clock

@@ -15,38 +15,14 @@ import logging
 from collections.abc import Sequence
 from typing import Protocol
 
-import msgspec
-
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.records import Record
 from quorate_broker.features.registry.errors import RegistryError
+from quorate_broker.features.registry.log_calls import Chunk, Position
 from quorate_broker.features.registry.state import State
 from quorate_broker.shared.clock import Clock
 
 log = logging.getLogger("quorate_broker.registry.store")
-
-
-class Position(msgspec.Struct, frozen=True):
-    """A place in the log: the next offset, and the leader epoch of the record before it."""
-
-    topic_id: str = ""
-    offset: int = 0
-    epoch: int = -1
-
-
-class Chunk(msgspec.Struct, frozen=True):
-    """Committed batches, and the position after them."""
-
-    batches: bytes
-    position: Position
-    end_offset: int
-    """The end of the committed records, or the start of an open transaction."""
-    is_from_start: bool
-    """Whether the batches begin at the log start, because the log lacks the requested position."""
-    edition: tuple[int, int]
-    """Changes when another replica leads, or when the leader has compacted its log."""
-    aborted: frozenset[int]
-    """The base offsets of the batches that belong to aborted transactions."""
 
 
 class SchemaLog(Protocol):

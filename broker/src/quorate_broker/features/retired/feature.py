@@ -5,30 +5,29 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, TypeVar
 
-import msgspec
-
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
 from quorate_broker.features.retired import shapes
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.feature import Feature, Requests
+from quorate_broker.interfaces.net.peers.calls import Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
+from quorate_broker.runtime.feature import Feature, JoinedBroker, refusing_bad_values
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
     from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
-TIMEOUT_MS = 25_000
-"""A list measures every file of a replaced disk. This is shorter than the CLI's timeout."""
 
+Q = TypeVar("Q")
 R = TypeVar("R")
 
 
 class RetiredFeature(Feature):
     """Implements `routes.Retired`. It also works while the broker serves no clients."""
 
-    def requests(self) -> Requests:
-        return {shapes.METHOD: self._serve}
+    def join(self, broker: JoinedBroker) -> None:
+        super().join(broker)
+        broker.parts.calls.handle(shapes.REQUESTS, refusing_bad_values(self._serve))
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.retired import routes
@@ -46,7 +45,7 @@ class RetiredFeature(Feature):
 
         async def add(node_id: int) -> None:
             try:
-                items = await self.ask_holder(node_id, shapes.ListItems(), list[shapes.RetiredItem])
+                items = await self.ask_holder(node_id, shapes.LIST_ITEMS, shapes.ListItems())
             except KafkaError as error:
                 found.unlisted.append(shapes.UnlistedBroker(node_id, str(error.message)))
             else:
@@ -73,25 +72,13 @@ class RetiredFeature(Feature):
         disks = tuple(member for member in parts.controller.members if member.node_id == node_id)
         await parts.controller.command(commands.RetireLostDisks(disks), parts.peers)
 
-    async def ask_holder(self, node_id: int, asked: shapes.PeerRequest, answer: type[R]) -> R:
+    async def ask_holder(self, node_id: int, method: Method[Q, R], asked: Q) -> R:
         self._require_member(node_id)
-        body = msgspec.msgpack.encode(asked)
-        if node_id == self.broker.parts.peers.me.node_id:
-            return msgspec.msgpack.decode(await self._serve(body), type=answer)
-        return msgspec.msgpack.decode(await self._send(node_id, body), type=answer)
-
-    async def _send(self, node_id: int, body: bytes) -> bytes:
-        peers = self.broker.parts.peers
         try:
-            return await peers.request(node_id, shapes.METHOD, body, timeout_ms=TIMEOUT_MS)
-        except (PeerLost, TimeoutError) as error:
+            return await self.broker.parts.calls.ask(node_id, method, asked)
+        except NoResponse as error:
             message = f"broker {node_id} does not answer"
             raise KafkaError(ErrorCode.NETWORK_EXCEPTION, message) from error
-        except KafkaError as error:
-            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                raise
-            message = f"broker {node_id} runs an older version: upgrade it"
-            raise KafkaError(error.code, message) from error
 
     def _list_brokers(self) -> set[int]:
         parts = self.broker.parts
@@ -101,9 +88,20 @@ class RetiredFeature(Feature):
         if node_id not in self._list_brokers():
             raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"the cluster has no broker {node_id}")
 
-    async def _serve(self, body: bytes) -> bytes:
-        asked = msgspec.msgpack.decode(body, type=shapes.PeerRequest)
+    async def _serve(self, asked: shapes.PeerRequest) -> object:
         await lazy_imports.prepare("features.retired.service")
-        from quorate_broker.features.retired import service
+        from quorate_broker.features.retired.service import RetiredFiles
 
-        return msgspec.msgpack.encode(await service.RetiredFiles(self.broker).serve(asked))
+        parts = self.broker.parts
+        resources = self.broker.resources
+        files = RetiredFiles(
+            controller=parts.controller,
+            leaders=parts.leaders,
+            replica_manager=parts.replica_manager,
+            disks=parts.disks,
+            conditions=parts.conditions,
+            disk=resources.environment.disk,
+            root=resources.datadir.path,
+            node_id=parts.peers.me.node_id,
+        )
+        return await files.serve(asked)

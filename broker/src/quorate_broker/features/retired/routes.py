@@ -11,7 +11,9 @@ from quorate_broker.features.retired import shapes
 from quorate_broker.features.retired.shapes import RetiredRead
 from quorate_broker.interfaces.admin.http import access, requests
 from quorate_broker.interfaces.admin.http.openapi import Endpoint, NonEmpty, Query
+from quorate_broker.interfaces.net.peers.calls import Method
 
+Q = TypeVar("Q")
 R = TypeVar("R")
 
 
@@ -22,7 +24,7 @@ class Retired(Protocol):
 
     async def retire_disk(self, node_id: int) -> None: ...
 
-    async def ask_holder(self, node_id: int, asked: shapes.PeerRequest, answer: type[R]) -> R: ...
+    async def ask_holder(self, node_id: int, method: Method[Q, R], asked: Q) -> R: ...
 
     def require_reader(self, client: Client, topic: str) -> None: ...
 
@@ -36,18 +38,18 @@ def routes(retired: Retired) -> list[Endpoint]:
 
     async def list_logs(request: Request) -> shapes.RetiredLogs:
         asked = shapes.ListLogs(request.path_params["name"])
-        return await retired.ask_holder(request.path_params["id"], asked, shapes.RetiredLogs)
+        return await retired.ask_holder(request.path_params["id"], shapes.LIST_LOGS, asked)
 
     async def read_log(request: Request) -> shapes.RetiredBatches:
         read: RetiredRead = await requests.decode_body(request, RetiredRead)
         retired.require_reader(access.client_of(request.scope), read.topic)
         asked = shapes.ReadLog(request.path_params["name"], read)
-        return await retired.ask_holder(request.path_params["id"], asked, shapes.RetiredBatches)
+        return await retired.ask_holder(request.path_params["id"], shapes.READ_LOG, asked)
 
     async def delete_item(request: Request) -> None:
         version = requests.text(request, "version", NonEmpty)
         asked = shapes.DeleteItem(request.path_params["name"], version)
-        await retired.ask_holder(request.path_params["id"], asked, bool)
+        await retired.ask_holder(request.path_params["id"], shapes.DELETE_ITEM, asked)
 
     return [
         Endpoint("GET /v1/retired", list_items, "List the files that the brokers have set aside"),

@@ -11,15 +11,20 @@ from __future__ import annotations
 import functools
 import logging
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from typing import TypeVar
 
+from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.recovery.intact_batches import NO_LIMIT, Bookmark, read_run
-from quorate_broker.core.metadata.conditions import Trouble
+from quorate_broker.core.metadata.conditions import Conditions, Trouble
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.features.retired import files, shapes
 from quorate_broker.features.retired.files import Item
-from quorate_broker.runtime.feature import JoinedBroker
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas import group_names
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -31,14 +36,18 @@ Place = tuple[str, int]
 """A topic's name or ID, and a partition."""
 
 
+@dataclass(eq=False, kw_only=True)
 class RetiredFiles:
     """Serves one request. Raises KafkaError."""
 
-    def __init__(self, broker: JoinedBroker) -> None:
-        self._parts = broker.parts
-        self._disk = broker.resources.environment.disk
-        self._root = broker.resources.datadir.path
-        self._node_id = broker.parts.peers.me.node_id
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    disks: Disks
+    conditions: Conditions
+    disk: Disk
+    root: str
+    node_id: int
 
     async def serve(self, asked: shapes.PeerRequest) -> object:
         try:
@@ -52,29 +61,29 @@ class RetiredFiles:
                 case shapes.DeleteItem():
                     return await self._delete(asked.name, asked.version)
         except OSError as error:
-            message = f"broker {self._node_id} cannot use its files: {error}"
+            message = f"broker {self.node_id} cannot use its files: {error}"
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, message) from error
 
     async def _call(self, work: Callable[..., T], *arguments: object) -> T:
-        job = functools.partial(work, self._disk, *arguments)
-        return await self._parts.disks.call(job, WorkQueue.SLOW)
+        job = functools.partial(work, self.disk, *arguments)
+        return await self.disks.call(job, WorkQueue.SLOW)
 
     async def _list_items(self) -> list[Item]:
-        items = await self._call(files.list_items, self._root)
-        if any(condition.kind == Trouble.METADATA_LOST for condition in self._parts.conditions.own):
-            items.insert(0, Item(files.LIVE_LOGS, f"{self._root}/{files.LIVE_LOGS}", is_live=True))
+        items = await self._call(files.list_items, self.root)
+        if any(condition.kind == Trouble.METADATA_LOST for condition in self.conditions.own):
+            items.insert(0, Item(files.LIVE_LOGS, f"{self.root}/{files.LIVE_LOGS}", is_live=True))
         return items
 
     async def _find(self, name: str) -> Item:
         for item in await self._list_items():
             if item.name == name:
                 return item
-        message = f"broker {self._node_id} has no {name!r} in retired/: see `quorate retired list`"
+        message = f"broker {self.node_id} has no {name!r} in retired/: see `quorate retired list`"
         raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, message)
 
     async def _describe(self, item: Item) -> shapes.RetiredItem:
         """An item that cannot be read does not hide the others."""
-        identity = self._node_id, item.name, item.reason
+        identity = self.node_id, item.name, item.reason
         try:
             size = await self._call(files.measure, item)
             groups = await self._call(files.find_logs, item)
@@ -85,7 +94,7 @@ class RetiredFiles:
         refusal = await self._explain_need(item, groups)
         last_copies = partitions
         if item.reason not in files.LACKED_REASONS:
-            topics = self._parts.controller.image.topics
+            topics = self.controller.image.topics
             last_copies = [name for name in partitions if name.rpartition("/")[0] not in topics]
         return shapes.RetiredItem(*identity, *size, partitions, refusal, last_copies)
 
@@ -93,7 +102,7 @@ class RetiredFiles:
         named = {}
         async for group, folder in pacing.paced(folders.items()):
             topic, _, index = group.rpartition("-")
-            if found := group_names.find_partition(self._parts.controller.image, group):
+            if found := group_names.find_partition(self.controller.image, group):
                 topic = found[0].name
             if group != group_names.METADATA_GROUP:
                 named[topic, int(index)] = folder
@@ -103,12 +112,12 @@ class RetiredFiles:
         """Returns why the item with the logs of these groups must stay, or an empty string."""
         if item.is_live:
             return "it has the broker's own replicas"
-        controller = self._parts.controller
+        controller = self.controller
         if not controller.caught_up or controller.leader_id == NO_LEADER:
             return "the cluster has no leader, so `quorate recover` may need it"
         async for group in pacing.paced(groups):
             found = group_names.find_partition(controller.image, group)
-            if found and self._parts.leaders.get(group).leader_id == NO_LEADER:
+            if found and self.leaders.get(group).leader_id == NO_LEADER:
                 name = f"{found[0].name}/{found[1].index}"
                 return f"{name} has no leader, so `quorate recover` may need it"
         return ""
@@ -142,14 +151,14 @@ class RetiredFiles:
         item = next((item for item in await self._list_items() if item.name == name), None)
         if item is None:
             return False
-        subject = f"{name} on broker {self._node_id}"
+        subject = f"{name} on broker {self.node_id}"
         if refusal := await self._explain_need(item, await self._call(files.find_logs, item)):
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{subject} stays: {refusal}")
 
         def is_unchanged() -> bool:
-            return files.measure(self._disk, item).version == version
+            return files.measure(self.disk, item).version == version
 
-        if not await self._parts.replica_manager.discard_retired(item.path, is_unchanged):
+        if not await self.replica_manager.discard_retired(item.path, is_unchanged):
             message = f"{subject} has changed since it was listed, and stays: list it again"
             raise KafkaError(ErrorCode.INVALID_REQUEST, message)
         log.warning("%s is deleted at the request of an administrator", item.path)

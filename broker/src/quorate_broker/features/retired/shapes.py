@@ -7,8 +7,10 @@ from typing import Annotated
 import msgspec
 
 from quorate_broker.interfaces.admin.http.responses import NonNegative
+from quorate_broker.interfaces.net.peers.calls import Method
 
-METHOD = "retired-files"
+TIMEOUT_MS = 25_000
+"""A list measures every file of a replaced disk. This is shorter than the CLI's timeout."""
 
 Cursor = Annotated[list[NonNegative], msgspec.Meta(min_length=3, max_length=3)]
 
@@ -95,3 +97,11 @@ class DeleteItem(msgspec.Struct, frozen=True, tag=True):
 
 
 PeerRequest = ListItems | ListLogs | ReadLog | DeleteItem
+
+
+REQUESTS = Method[PeerRequest, object]("retired-files")
+"""The call as a broker serves it. The following methods give each request its type of response."""
+LIST_ITEMS = Method[ListItems, list[RetiredItem]](REQUESTS.name, TIMEOUT_MS)
+LIST_LOGS = Method[ListLogs, RetiredLogs](REQUESTS.name, TIMEOUT_MS)
+READ_LOG = Method[ReadLog, RetiredBatches](REQUESTS.name, TIMEOUT_MS)
+DELETE_ITEM = Method[DeleteItem, bool](REQUESTS.name, TIMEOUT_MS)

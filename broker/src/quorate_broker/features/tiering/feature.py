@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 import uuid
 from collections.abc import Iterable, Sequence
@@ -12,9 +13,9 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.topics import store_claim
 from quorate_broker.core.metadata.topics.store_claim import StoreState
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.features.tiering.service import usage
+from quorate_broker.features.tiering.service.usage import TIERED_USAGE, TieredUsage
 from quorate_broker.features.tiering.shapes import StoreStatus, TieredStorageReport, Usage
-from quorate_broker.runtime.feature import Feature, JoinedBroker, Requests, Tasks
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 if TYPE_CHECKING:
@@ -36,18 +37,109 @@ class TieringFeature(Feature):
     services: Services | None = None
     """None unless the broker has an object store."""
 
+    @functools.cached_property
+    def usage(self) -> TieredUsage:
+        parts = self.broker.parts
+        return TieredUsage(
+            parts.dynamic_config, parts.peers, parts.calls, parts.controller, parts.replica_manager
+        )
+
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
+        broker.parts.calls.handle(TIERED_USAGE, self.usage.of_broker)
         if broker.parts.settings.object_store_url:
-            from quorate_broker.features.tiering.service.services import Services
+            self.services = self._build_services(self._build_owner())
 
-            self.services = Services(broker, self._view.refresh_soon)
+    def _build_owner(self) -> StoreOwner:
+        from quorate_broker.features.tiering.service.ownership import StoreOwner
+        from quorate_broker.features.tiering.service.relocation import Relocation
+
+        parts = self.broker.parts
+        resources = self.broker.resources
+        relocation = Relocation(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            disks=parts.disks,
+            datadir=resources.datadir,
+        )
+        return StoreOwner(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            random=parts.random,
+            peers=parts.peers,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            replica_manager=parts.replica_manager,
+            disks=parts.disks,
+            datadir=resources.datadir,
+            open_store=resources.environment.open_store,
+            relocation=relocation,
+        )
+
+    def _build_services(self, owner: StoreOwner) -> Services:
+        from quorate_broker.features.tiering.reading.reader import RemoteReader
+        from quorate_broker.features.tiering.service.cleaner import StoreCleaner
+        from quorate_broker.features.tiering.service.copier import Copier
+        from quorate_broker.features.tiering.service.monitor import TieringMonitor
+        from quorate_broker.features.tiering.service.recovery import Rebuilds
+        from quorate_broker.features.tiering.service.service import TieredStorage
+        from quorate_broker.features.tiering.service.services import Services
+
+        broker = self.broker
+        parts = broker.parts
+        settings = broker.resources.settings
+        assert settings.object_store is not None
+        store = functools.partial(owner.open_store, settings.object_store, parts.random)
+        reader = RemoteReader(store, parts.clock, parts.memory.reader_cache_bytes(settings))
+        copier = Copier(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            random=parts.random,
+            controller=parts.controller,
+            disks=parts.disks,
+            memory=parts.memory,
+            disk_space=broker.disk_space,
+            store=lambda: owner.store,
+        )
+        uploads = TieredStorage(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            peers=parts.peers,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            replica_manager=parts.replica_manager,
+            owner=owner,
+            retention=broker.retention,
+            copier=copier,
+        )
+        cleaner = StoreCleaner(
+            parts.dynamic_config, parts.clock, parts.controller, parts.replica_manager, uploads
+        )
+        monitor = TieringMonitor(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            uploads=uploads,
+            cleaner=cleaner,
+            reader=reader,
+            usage=self.usage,
+            changed=self._view.refresh_soon,
+        )
+        rebuilds = Rebuilds(parts.random, parts.controller, parts.replica_manager, owner)
+        return Services(
+            reader=reader,
+            owner=owner,
+            rebuilds=rebuilds,
+            uploads=uploads,
+            cleaner=cleaner,
+            monitor=monitor,
+        )
 
     def tasks(self) -> Tasks:
         return self.services.tasks() if self.services else {}
-
-    def requests(self) -> Requests:
-        return {usage.METHOD: lambda body: usage.serve(self.broker.parts, body)}
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.tiering import routes
@@ -89,7 +181,7 @@ class TieringFeature(Feature):
     # -- routes.Tiering
 
     async def tiered_usage(self, topics: Sequence[str]) -> Usage:
-        return await usage.of_cluster(self.broker.parts, topics)
+        return await self.usage.of_cluster(topics)
 
     def describe_store(self) -> StoreStatus:
         image = self.broker.parts.controller.image

@@ -8,8 +8,6 @@ import uuid
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-import msgspec
-
 from quorate_broker.core.metadata.conditions import Trouble
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.topics.schema_rules import SchemaRules
@@ -19,10 +17,10 @@ from quorate_broker.features.registry.feature import RegistryFeature
 from quorate_broker.features.validation import flaws
 from quorate_broker.features.validation.flaws import Example
 from quorate_broker.interfaces.kafka.produce.record_check import Delivery, Objection
-from quorate_broker.interfaces.net.peers.peers import PeerLost
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime import refusals
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import Feature, JoinedBroker, Requests, Tasks
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import lazy_imports, native
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -35,8 +33,8 @@ if TYPE_CHECKING:
     from quorate_broker.features.validation.service import Service
     from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
-METHOD = "schema-refusals"
-TIMEOUT_MS = 2_000
+SCHEMA_REFUSALS = Method[str, list[Example]]("schema-refusals", timeout_ms=2_000)
+"""Returns the recent examples of the named topic."""
 
 Judged = asyncio.Future[Objection | None]
 
@@ -60,12 +58,10 @@ class ValidationFeature(Feature):
             flaws.KINDS, parts.clock, lambda: self._finding.renew(self.refusals.describe_recent)
         )
         broker.context.batch_appender.record_check = self
+        parts.calls.handle(SCHEMA_REFUSALS, self._list_examples)
 
     def tasks(self) -> Tasks:
         return {"schema checks": self._run()}
-
-    def requests(self) -> Requests:
-        return {METHOD: self._serve}
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.validation import routes
@@ -138,22 +134,12 @@ class ValidationFeature(Feature):
         if topic not in context.image.topics:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {topic}")
         node_ids = sorted(context.image.brokers)
-        answers = await asyncio.gather(*(self._ask(node_id, topic) for node_id in node_ids))
-        return dict(zip(node_ids, answers, strict=True))
+        responses = await self.broker.parts.calls.ask_all(node_ids, SCHEMA_REFUSALS, topic)
+        return {node_id: responses.received.get(node_id) for node_id in node_ids}
 
-    async def _ask(self, node_id: int, topic: str) -> list[Example] | None:
-        if node_id == self.broker.context.me:
-            return self.refusals.list_recent(topic)
-        peers = self.broker.parts.peers
-        try:
-            answer = await peers.request(node_id, METHOD, topic.encode(), (), TIMEOUT_MS)
-        except (KafkaError, PeerLost, TimeoutError):
-            return None
-        return msgspec.msgpack.decode(answer, type=list[Example])
-
-    def _serve(self, body: bytes) -> bytes:
+    def _list_examples(self, topic: str) -> list[Example]:
         self.require_serving()
-        return msgspec.msgpack.encode(self.refusals.list_recent(bytes(body).decode()))
+        return self.refusals.list_recent(topic)
 
 
 async def _judge(

@@ -14,6 +14,7 @@ import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from quorate_broker.features.registry.log_calls import Position
 from quorate_broker.features.registry.schemas.engine import SchemaEngine
 from quorate_broker.features.registry.schemas.model import (
     InvalidSchemaError,
@@ -22,7 +23,6 @@ from quorate_broker.features.registry.schemas.model import (
     WorkerUnavailableError,
 )
 from quorate_broker.features.registry.state import State
-from quorate_broker.features.registry.store import Position
 from quorate_broker.features.validation.compiled import Cache, Compiled, RunInThread
 from quorate_broker.features.validation.flaws import Flaw, Reason, UnavailableError
 from quorate_broker.features.validation.items import LATEST, Item, Name

@@ -11,7 +11,8 @@ from collections.abc import Awaitable, Callable
 from typing import NoReturn
 
 from quorate_broker.features.registry.errors import RegistryError
-from quorate_broker.features.registry.store import Position, Store
+from quorate_broker.features.registry.log_calls import Position
+from quorate_broker.features.registry.store import Store
 from quorate_broker.features.validation.flaws import UnavailableError
 from quorate_broker.shared.waiting import Changes
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Callable
-from typing import Any
 
 import msgspec
 
@@ -137,7 +136,3 @@ async def append_here(context: BrokerContext, asked: Produce, batch: Buffer) -> 
         context, topic, asked.index, batch, -1, asked.timeout_ms, call
     )
     return appended.base_offset
-
-
-def ProxyAppends(parts: object, context: Any) -> Any:
-    return context.forwarded_appends

@@ -210,7 +210,7 @@ class FakeView:
     async def retire_disk(self, node_id: int) -> None:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"broker {node_id} has no other history")
 
-    async def ask_holder(self, node_id: int, asked: object, answer: object) -> NoReturn:
+    async def ask_holder(self, node_id: int, method: object, asked: object) -> NoReturn:
         raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"broker {node_id} has set nothing aside")
 
     def require_reader(self, client: object, topic: str) -> None:

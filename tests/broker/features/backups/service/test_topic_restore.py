@@ -122,6 +122,3 @@ async def test_a_restore_replaces_no_topic_and_takes_no_other_clusters_backup(si
         ):
             with pytest.raises(KafkaError, match=words):
                 await topics.start(name, "t", backup, "another request")
-    async with site.serving(1, "feature.level.known=9"):
-        with pytest.raises(KafkaError, match="needs level 10"):
-            await site.backups().topics.start("t", "t", "foreign", "")

@@ -67,9 +67,9 @@ def test_no_backup_log_status_bundle_or_dump_has_the_password(tmp_path, caplog, 
     assert [name for name, text in shown.items() if PASSWORD in text] == []
 
 
-def test_wrong_or_early_settings_for_a_hosted_source_are_refused_with_advice() -> None:
+def test_wrong_settings_for_a_hosted_source_are_refused_with_advice() -> None:
     world = World()
-    target = world.add_site("target", 1, ["feature.level.known=12"])
+    target = world.add_site("target", 1)
     url = "https://127.0.0.1:1"
 
     def oauth(**more: object) -> dict[str, object]:
@@ -82,7 +82,6 @@ def test_wrong_or_early_settings_for_a_hosted_source_are_refused_with_advice() -
 
     async def story() -> None:
         for fields, advice in [
-            (oauth(), "level 13"),
             (oauth(token_url=f"https://a:{PASSWORD}@127.0.0.1:1"), "without credentials"),
             (oauth(token_url="file:///missing"), "https or http URL"),
             (oauth(extensions=[f"auth={PASSWORD}"]), "NAME=VALUE"),

@@ -187,8 +187,6 @@ async def test_producers_of_an_upgraded_cluster_get_distant_ids(source: Site, ta
     await source.create("t")
     await target.create("own")
     await (await target.begin("id", "own", b"before")).end(True)
-    body = {"source": {"bootstrap_servers": source.bootstrap}}
-    assert "needs level 11" in (await target.request("PUT", "/v1/mirrors/m", body)).text
     target.kill()
     target.cluster.settings = ()
     await target.start()

@@ -64,7 +64,7 @@ def follow(here, hosted):
     copier = schemas.SchemaCopier(link, lambda: here.broker.features.registry.loader.backend)
 
     async def one_round(now_ms=0):
-        link.local.parts.clock.monotonic_ms.return_value = now_ms
+        link.local.clock.monotonic_ms.return_value = now_ms
         hosted.asked.clear()
         problems = await copier._try(SOURCE)
         return "".join(sorted(hosted.asked)), problems

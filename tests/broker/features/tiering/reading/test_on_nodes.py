@@ -271,10 +271,10 @@ async def test_the_lag_of_a_group_has_the_age_of_a_record_in_the_store(site: Sit
         query = unread_records.Query(str(site.broker.context.image.topics["t"].id), 0, 1)
         timed = query._replace(with_time=True)
         with topic.delayed():
-            answers = await unread_records.ask(site.broker.parts, [query, timed])
+            answers = await site.broker.features.consumer_lag.unread.ask([query, timed])
         assert {key: one.behind(1) for key, one in answers.items()} == {query: 2}
         await topic.consume()
-        found = (await unread_records.ask(site.broker.parts, [timed]))[timed]
+        found = (await site.broker.features.consumer_lag.unread.ask([timed]))[timed]
         assert found.first_ms == topic.time_of(1)
         assert found.kept_until_ms == topic.time_of(2) + 7 * 24 * HOUR_MS
 

@@ -129,7 +129,9 @@ async def test_a_cut_off_cluster_leader_spares_topics_that_it_does_not_know(
     key = keys.partition_folder(broker.context.image.cluster_id, uuid.UUID(int=1), 0) + NAME
     await cluster.store.put(key, b"")
     uploads = broker.features.tiering.services.uploads
-    current, stale = (cleaner.StoreCleaner(broker.parts, uploads) for _ in range(2))
+    parts = broker.parts
+    used = parts.dynamic_config, parts.clock, parts.controller, parts.replica_manager
+    current, stale = (cleaner.StoreCleaner(*used, uploads) for _ in range(2))
     await current._sweep_topics()
     cluster.isolate(broker.context.me)
     await stale._sweep_topics()

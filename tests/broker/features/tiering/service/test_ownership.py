@@ -1,5 +1,7 @@
 """The store's identity, and unknown objects. `tests/simulation/test_mistakes.py` has the copies."""
 
+import contextlib
+import functools
 from unittest import mock
 
 import pytest
@@ -9,6 +11,7 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.topics import store_claim
 from quorate_broker.core.metadata.topics.store_claim import Marker
 from quorate_broker.features.tiering.rules import keys
+from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.features.tiering.store import markers, notes
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.object_store.store import StoreError
@@ -22,6 +25,23 @@ DAY_MS = 86_400_000
 
 def state_of(site: Site) -> str:
     return site.broker().features.tiering.describe_store()["state"]
+
+
+def without_claims() -> contextlib.AbstractContextManager[object]:
+    """Make brokers fill their store without a claim or a marker, as below feature level 10."""
+
+    async def trust(owner: StoreOwner) -> None:
+        owner.state = store_claim.StoreState.OWNER
+        owner.replica_manager.set_sees_store(True)
+
+    return mock.patch.multiple(
+        StoreOwner, _maintain=trust, check=trust, _sees_store=lambda *_: True, is_bound=True
+    )
+
+
+async def write_plain(store: markers.Markers, marker: Marker, _: bool = False) -> None:
+    """Replaces `Markers.write`, to leave a store as it is below feature level 12."""
+    await store.write_plain(marker)
 
 
 async def begin_again(site: Site, *settings: str) -> None:
@@ -46,11 +66,12 @@ async def test_brokers_with_separate_stores_upload_nothing_until_they_share_one(
 
 @on_disks(1)
 async def test_a_store_gets_its_identity_in_an_upgrade_despite_a_wrong_url(site: Site) -> None:
-    await begin_again(site, "feature.level.known=9")
-    await site.create()
-    await site.archive()
-    assert site.store.objects.keys() == site.store.stored
-    await site.halt()
+    with without_claims():
+        await begin_again(site)
+        await site.create()
+        await site.archive()
+        assert site.store.objects.keys() == site.store.stored
+        await site.halt()
     site.mount(None)
     await site.restart()
     await site.append()
@@ -208,24 +229,26 @@ async def test_no_key_gets_many_versions_and_old_markers_are_deleted(site: Site)
 
 
 @on_disks(1)
-async def test_the_marker_of_an_older_version_opens_and_old_copies_lose_it(site: Site) -> None:
-    old = ("feature.level.known=11",)
-    await begin_again(site, *old)
-    await site.create()
-    await site.archive()
-    key = keys.marker(site.broker().context.image.cluster_id)
-    assert site.store.objects.keys() - site.store.stored == {key}
-    clone = site.clone(is_snapshot=True)
+async def test_a_plain_marker_opens_and_old_copies_lose_it(site: Site) -> None:
+    with mock.patch.object(markers.Markers, "write", write_plain):
+        await begin_again(site)
+        await site.create()
+        await site.archive()
+        key = keys.marker(site.broker().context.image.cluster_id)
+        assert site.store.objects.keys() - site.store.stored == {key}
+        clone = site.clone(is_snapshot=True)
+        await site.halt()
     await site.restart()
     await site.archive()
     await virtual_time.advance(10)
     plain = await notes.read(site.store, key, Marker)
     assert plain is not None
     assert (plain.token, state_of(site)) == (markers.RETIRED, "owner")
-    clone.settings = old
     async with clone.running():
         await until(lambda: state_of(clone) == "not_owner")
-        await clone.broker().features.tiering.owner.take(force=False)
+        owner = clone.broker().features.tiering.owner
+        owner._markers.write = functools.partial(write_plain, owner._markers)
+        await owner.take(force=False)
         await until(lambda: state_of(site) == "not_owner")
     await site.broker().features.tiering.owner.take(force=False)
     await site.archive()

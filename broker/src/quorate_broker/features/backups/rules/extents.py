@@ -92,8 +92,8 @@ def is_stored(extent: Extent, sizes: Mapping[str, int]) -> bool:
 
 
 def is_whole_object(extent: Extent, sizes: Mapping[str, int]) -> bool:
-    """Whether the extent is stored, and its object holds nothing else. Up to version 0.6,
-    partitions shared objects."""
+    """Whether the extent is stored, and its object holds nothing else. In a stored backup,
+    several partitions may share an object."""
     return extent.position == 0 and sizes.get(extent.key) == extent.size
 
 

@@ -8,7 +8,7 @@
     unknown-backup-objects             see `tiering.store.unknown_objects`
 
 An *extent* is a byte range of a data object that holds consecutive batches of one partition. It
-is the whole object, unless version 0.6 or older wrote it. Each backup lists all its extents,
+is usually the whole object, but partitions may share one. Each backup lists all its extents,
 including those that earlier backups have uploaded, so deleting one backup never affects another.
 RUN is random, so a key below data/ is never reused.
 
@@ -32,7 +32,7 @@ from quorate_broker.core.wire import batch, ranges
 
 FORMAT = 1
 INCOMPLETE_FORMAT = 2
-"""The format of an incomplete backup's manifest. Version 0.6 would take it for a complete one."""
+"""The format of an incomplete backup's manifest. A reader of format 1 must refuse it."""
 UNKNOWN_OBJECTS = "unknown-backup-objects"
 MANIFESTS = "manifests/"
 DATA = "data/"
@@ -83,7 +83,7 @@ class Extent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The leader epoch and the CRC of the last batch. They show whether a log continues this
     extent."""
     first_batch_end: _Count = 0
-    """The offset after the first batch. Version 0.6 did not store it."""
+    """The offset after the first batch, or 0 if the backup does not store it."""
 
     @property
     def latest_start(self) -> int:

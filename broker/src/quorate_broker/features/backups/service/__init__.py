@@ -5,6 +5,3 @@ for a backup runs `service`, `run` and `attempt`. The leaders of the partitions 
 and `uploader`. The founders (the initial brokers of a new cluster) run `restore`. A topic is
 restored by `topic_restore` and `topic_builder`. Both kinds of restore use `replica_restore`.
 """
-
-METHOD = "backup"
-RESTORE_METHOD = "restore-status"

@@ -16,7 +16,7 @@ def find(resources: BrokerResources, manifests: Sequence[Manifest]) -> tuple[Anc
     plan = msgspec.convert(resources.datadir.node.genesis, Genesis).restore
     if plan is None or plan.ancestors:
         return plan.ancestors if plan else ()
-    # An older version has restored this cluster, and has stored only which backup it used.
+    # This plan has no ancestors, and stores only which backup the restore has used.
     for manifest in manifests:
         if manifest.contents_sha256 == plan.contents_sha256:
             return (Ancestor(manifest.cluster_id, manifest.cut_ms, bool(plan.topics)),)

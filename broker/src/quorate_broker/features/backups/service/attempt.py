@@ -15,11 +15,10 @@ import bisect
 import contextlib
 import dataclasses
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Iterable
 from dataclasses import dataclass
+from random import Random
 from typing import NamedTuple, TypeVar
-
-import msgspec
 
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.features.backups.rules import cut, extents, restored_metadata
@@ -31,15 +30,17 @@ from quorate_broker.features.backups.rules.formats import (
     PartitionContents,
 )
 from quorate_broker.features.backups.service import messages
+from quorate_broker.features.backups.service.sender import Sender
 from quorate_broker.features.backups.store import progress
 from quorate_broker.interfaces.kafka.error_messages import message_of
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager, group_name
+from quorate_broker.shared.cluster_clock import ClusterClock
 from quorate_broker.shared.errors import KafkaError
 
 T = TypeVar("T")
-Send = Callable[[int, messages.Request], Awaitable[bytes]]
-"""Sends a request to a broker, which may be this one. Raises BackupError."""
 
 
 @dataclass(slots=True)
@@ -74,22 +75,27 @@ class Taken(NamedTuple):
     cut_ms: int
 
 
+@dataclass(eq=False, kw_only=True)
 class Attempt:
     """Sends the requests of one attempt to the leaders of all partitions.
 
     The last attempt also skips the partitions of users that have no leader or cannot be read."""
 
-    def __init__(
-        self, parts: BrokerComponents, send: Send, uploads: Uploads, is_last: bool = False
-    ) -> None:
-        self._is_last = is_last
+    clock: ClusterClock
+    random: Random
+    peers: Peers
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    sender: Sender
+    uploads: Uploads
+    is_last: bool = False
+
+    def __post_init__(self) -> None:
         self._problems: dict[PartitionId, str] = {}
         """Why records of a partition were skipped."""
-        self._parts = parts
-        self._send = send
-        self._uploads = uploads
-        self._id = parts.random.randbytes(8).hex()
-        self._subjects = cut.subjects(parts.controller.image)
+        self._id = self.random.randbytes(8).hex()
+        self._subjects = cut.subjects(self.controller.image)
         self._led: dict[int, list[PartitionId]] = defaultdict(list)
         self._marks: dict[PartitionId, Mark] = {}
         self._compared: set[PartitionId] = set()
@@ -105,7 +111,7 @@ class Attempt:
         except BackupError:
             await _all(map(self._finish, self._led))
             raise
-        cut_ms = self._parts.clock.wall_ms()
+        cut_ms = self.clock.wall_ms()
         await _all(map(self._copy, self._led))
         partitions = (
             PartitionContents(
@@ -114,7 +120,7 @@ class Attempt:
                 start_offset=mark.start_offset,
                 end_offset=mark.end_offset,
                 leader_epoch=mark.leader_epoch,
-                extents=tuple(self._uploads.extents[topic_id, index]),
+                extents=tuple(self.uploads.extents[topic_id, index]),
                 local_start_offset=mark.local_start_offset,
                 problem=self._problems.get((topic_id, index), ""),
             )
@@ -123,7 +129,7 @@ class Attempt:
         return Taken(Contents(metadata, tuple(partitions), drilled), cut_ms)
 
     async def _ask(self, node_id: int, request: messages.AttemptRequest) -> messages.Reply:
-        return msgspec.msgpack.decode(await self._send(node_id, request), type=messages.Reply)
+        return await self.sender.ask(node_id, messages.ATTEMPT, request)
 
     async def _finish(self, node_id: int) -> None:
         with contextlib.suppress(BackupError):  # the broker also ends the attempt after a timeout
@@ -134,20 +140,20 @@ class Attempt:
     def _find_leaders(self) -> None:
         for partition in self._subjects:
             group = group_name(*partition)
-            leader = self._parts.leaders.get(group)
-            is_gone = self._may_skip(partition) and not self._parts.peers.alive(leader.leader_id)
+            leader = self.leaders.get(group)
+            is_gone = self._may_skip(partition) and not self.peers.alive(leader.leader_id)
             if leader.leader_id != NO_LEADER and not is_gone:
                 self._led[leader.leader_id].append(partition)
                 continue
-            problem = f"{self._parts.replica_manager.names(group)} has no leader"
+            problem = f"{self.replica_manager.names(group)} has no leader"
             if not self._may_skip(partition):
                 raise BackupError(problem)
             self._problems[partition] = problem
             self._marks[partition] = Mark(partition, 0, 0, max(0, leader.epoch), False)
-            self._uploads.extents[partition] = []
+            self.uploads.extents[partition] = []
 
     def _may_skip(self, partition: PartitionId) -> bool:
-        return self._is_last and self._subjects[partition] is cut.Subject.RECORDS
+        return self.is_last and self._subjects[partition] is cut.Subject.RECORDS
 
     async def _run_step(self, step: cut.Step) -> None:
         await _all(self._send_step(node_id, step) for node_id in self._led)
@@ -160,10 +166,10 @@ class Attempt:
 
     async def _read_metadata(self) -> tuple[bytes, tuple[str, ...]]:
         """Return the snapshot for the backup, and the topics that are in a drill."""
-        controller = self._parts.controller
+        controller = self.controller
         try:
             async with asyncio.timeout(messages.STEP_TIMEOUT_MS / 1000):
-                await controller.catch_up(self._parts.peers)
+                await controller.catch_up(self.peers)
         except TimeoutError as error:
             raise BackupError("the leader of the cluster's metadata does not respond") from error
         except KafkaError as error:
@@ -182,7 +188,7 @@ class Attempt:
         marks.sort(key=lambda mark: not mark.is_compacted)
         try:
             for mark in reversed(marks):  # the slow comparisons come last
-                self._uploads.extents[mark.partition] = await self._find_reusable(node_id, mark)
+                self.uploads.extents[mark.partition] = await self._find_reusable(node_id, mark)
                 await self._resume(node_id, mark)
                 self._compared.add(mark.partition)
             await self._upload(node_id, marks)
@@ -199,7 +205,7 @@ class Attempt:
         partition are compared. An outdated extent could otherwise bring back a deleted key whose
         tombstone has been removed.
         """
-        found = extents.candidates(self._uploads.extents.get(mark.partition, ()), mark)
+        found = extents.candidates(self.uploads.extents.get(mark.partition, ()), mark)
         if not mark.is_compacted:
             return found if found and await self._matches(node_id, mark, found[-1]) else []
         return [extent for extent in found if await self._matches(node_id, mark, extent)]
@@ -207,12 +213,12 @@ class Attempt:
     async def _resume(self, node_id: int, mark: Mark) -> None:
         """Fill gaps with the extents of interrupted backups. Each of them is compared, because the
         log may have changed between those backups."""
-        stored = self._uploads.extents[mark.partition]
-        for extent in self._uploads.resumable.get(mark.partition, ()):
+        stored = self.uploads.extents[mark.partition]
+        for extent in self.uploads.resumable.get(mark.partition, ()):
             fits = extents.fills_gap(extent, stored, mark)
             if fits and await self._matches(node_id, mark, extent):
                 _insert(stored, extent)
-        self._uploads.resumable.pop(mark.partition, None)
+        self.uploads.resumable.pop(mark.partition, None)
 
     async def _matches(self, node_id: int, mark: Mark, extent: Extent) -> bool:
         request = messages.Compare(self._id, mark.partition, extent, mark.is_compacted)
@@ -224,7 +230,7 @@ class Attempt:
     async def _upload(self, node_id: int, marks: list[Mark], is_partial: bool = False) -> None:
         """Request uploads until all records are stored. If a partition is unreadable, the other
         partitions are still uploaded, so that the next attempt has little to do."""
-        uploads = self._uploads
+        uploads = self.uploads
         unreadable: dict[PartitionId, str] = {}
         for mark in marks:  # all gaps are tried again
             self._problems.pop(mark.partition, None)

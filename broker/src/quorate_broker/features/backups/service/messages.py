@@ -9,6 +9,8 @@ import msgspec
 
 from quorate_broker.features.backups.rules.cut import Action, Mark, PartitionId
 from quorate_broker.features.backups.rules.formats import Extent
+from quorate_broker.features.backups.shapes import Backup
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.shared.config import Settings
 from quorate_broker.shared.object_store.retrying import TIMEOUTS_PER_OPERATION
 
@@ -36,7 +38,7 @@ class Compare(msgspec.Struct, frozen=True, tag="compare"):
 
 class Upload(msgspec.Struct, frozen=True, tag="upload"):
     """Upload about one object's worth of these offset ranges, in order. The keys of the objects
-    are derived from `key`. Version 0.6 writes a single object, which the partitions share.
+    are derived from `key`.
 
     Partitions that are not listed need no more uploads, so their retention and compaction resume.
     """
@@ -56,7 +58,7 @@ class Finish(msgspec.Struct, frozen=True, tag="finish"):
 
 class KeepAlive(msgspec.Struct, frozen=True, tag="keep-alive"):
     """Say that the sender still waits for a Compare or an Upload, and ask whether the receiver is
-    still working on it. Version 0.5 refuses this request."""
+    still working on it."""
 
     attempt: str
 
@@ -108,6 +110,27 @@ class Reply(msgspec.Struct, frozen=True):
 
 AttemptRequest = RunStep | Compare | Upload | Finish
 Request = AttemptRequest | KeepAlive | Describe | FindLease | Completed | DescribeTopic
+
+
+REQUESTS = Method[Request, object]("backup")
+"""The call as a broker serves it. The following methods give each request its type of response."""
+ATTEMPT = Method[AttemptRequest, Reply](REQUESTS.name)
+KEEP_ALIVE = Method[KeepAlive, bool](REQUESTS.name)
+DESCRIBE = Method[Describe, list[Backup]](REQUESTS.name)
+FIND_LEASE = Method[FindLease, bool](REQUESTS.name)
+COMPLETED = Method[Completed, None](REQUESTS.name)
+DESCRIBE_TOPIC = Method[DescribeTopic, TopicProgress](REQUESTS.name)
+
+
+class FounderStatus(msgspec.Struct, frozen=True):
+    """The reply to another founder's request for the state of the restore."""
+
+    rack: str
+    is_downloaded: bool
+    free_bytes: int = 1 << 62
+
+
+RESTORE_STATUS = Method[None, FounderStatus]("restore-status")
 
 
 def upload_timeout_ms(settings: Settings) -> int:

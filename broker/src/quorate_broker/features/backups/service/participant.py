@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import functools
 from collections.abc import AsyncIterator
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.features.backups.rules import extents
@@ -19,11 +20,14 @@ from quorate_broker.features.backups.service import messages
 from quorate_broker.features.backups.service.messages import Reply
 from quorate_broker.features.backups.service.pinned_source import PinnedSource
 from quorate_broker.features.backups.service.uploader import Range, Uploader
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.commit_hold import CommitHold
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.runtime.feature_ports import BackupHolds, Store
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager, group_name
+from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.shared import silence, waiting
+from quorate_broker.shared.config import DynamicConfig
 
 POLL_S = 0.01
 PURGE_WAIT_S = 20.0
@@ -45,15 +49,20 @@ class _Pin(NamedTuple):
             raise BackupError(f"the leader of {partition.name} has changed")
 
 
+@dataclass(eq=False, kw_only=True)
 class Participant:
     """Serves the requests of attempts."""
 
-    def __init__(
-        self, parts: BrokerComponents, transactions: TransactionCoordinators, uploader: Uploader
-    ) -> None:
-        self._parts = parts
-        self._transactions = transactions
-        self._uploader = uploader
+    dynamic_config: DynamicConfig
+    controller: Controller
+    replica_manager: ReplicaManager
+    memory: MemoryBudget
+    holds: BackupHolds
+    tiering: Store
+    transactions: TransactionCoordinators
+    uploader: Uploader
+
+    def __post_init__(self) -> None:
         self._attempt = ""
         self._transfers = 0
         self._saving = asyncio.Lock()
@@ -79,7 +88,7 @@ class Participant:
             case messages.Compare():
                 source = self._pins[request.partition].source
                 async with self._transferring():
-                    matches = await self._uploader.matches(source, request.extent, request.is_whole)
+                    matches = await self.uploader.matches(source, request.extent, request.is_whole)
                 awaited = tuple(one for one, pin in self._pins.items() if pin.source.is_awaited)
                 reply = Reply(matches=matches, awaited=awaited)
             case messages.Upload():
@@ -93,7 +102,7 @@ class Participant:
     @contextlib.asynccontextmanager
     async def _transferring(self) -> AsyncIterator[None]:
         self._transfers += 1
-        timeout_s = messages.upload_timeout_ms(self._parts.settings) / 1000
+        timeout_s = messages.upload_timeout_ms(self.dynamic_config.current) / 1000
         try:
             async with silence.Timeout(timeout_s):
                 yield
@@ -123,16 +132,16 @@ class Participant:
     def _postpone_expiry(self) -> None:
         if self._expiry is not None:
             self._expiry.cancel()
-        timeout_s = messages.upload_timeout_ms(self._parts.settings) / 1000
+        timeout_s = messages.upload_timeout_ms(self.dynamic_config.current) / 1000
         self._expiry = asyncio.get_running_loop().call_later(timeout_s, self.finish)
 
     def _set_pins(self, pins: dict[PartitionId, _Pin]) -> None:
         self._pins = pins
         self._changes.notify()
-        self._parts.backups.pinned_logs.clear()
+        self.holds.pinned_logs.clear()
         for partition_id, pin in pins.items():
             guard = functools.partial(self._before_purge, partition_id)
-            self._parts.backups.pinned_logs[pin.source.partition.group] = guard
+            self.holds.pinned_logs[pin.source.partition.group] = guard
 
     async def _before_purge(self, partition_id: PartitionId, offset: int) -> None:
         """Wait until the backup can do without the log's records before `offset`. If that takes too
@@ -160,7 +169,7 @@ class Participant:
 
     @property
     def _object_bytes(self) -> int:
-        return self._parts.memory.object_bytes(extents.OBJECT_BYTES)
+        return self.memory.object_bytes(extents.OBJECT_BYTES)
 
     # -- the cut
 
@@ -174,9 +183,9 @@ class Participant:
                 await _confirm_leadership(pins)
                 await self._settle_starts(pins)
             case Action.HOLD:
-                self._transactions.hold = CommitHold()
+                self.transactions.hold = CommitHold()
             case Action.DRAIN:
-                while await self._transactions.is_committing(partitions):  # noqa: ASYNC110 - brief
+                while await self.transactions.is_committing(partitions):  # noqa: ASYNC110 - brief
                     await asyncio.sleep(POLL_S)
             case Action.MARK:
                 return Reply(marks=await _mark(pins))
@@ -185,17 +194,17 @@ class Participant:
         return Reply()
 
     def _pin(self, partition_id: PartitionId) -> _Pin:
-        manager = self._parts.replica_manager
+        manager = self.replica_manager
         partition = manager.get(*partition_id)
-        topic = self._parts.controller.image.topics_by_id.get(partition_id[0])
+        topic = self.controller.image.topics_by_id.get(partition_id[0])
         if partition is None or topic is None or not partition.is_leader:
             raise BackupError(
                 f"the leader of {manager.names(group_name(*partition_id))} has changed"
             )
-        compacts = topic.effective_config(self._parts.settings).compacts
+        compacts = topic.effective_config(self.dynamic_config.current).compacts
         is_compacted = compacts or partition.log.clean_to > 0
         state = partition.state
-        source = PinnedSource(partition, lambda: self._parts.store.remote_partition(*partition_id))
+        source = PinnedSource(partition, lambda: self.tiering.remote_partition(*partition_id))
         return _Pin(source, state.term, state.start_offset, is_compacted, state.local_start_offset)
 
     async def _settle_starts(self, pins: dict[PartitionId, _Pin]) -> None:
@@ -214,8 +223,8 @@ class Participant:
 
     def _release_hold(self) -> bool:
         """Let transactions commit again. Return whether commits were blocked the whole time."""
-        hold = self._transactions.hold
-        self._transactions.hold = None
+        hold = self.transactions.hold
+        self.transactions.hold = None
         if hold is None or not hold.is_intact:
             return False
         hold.release()
@@ -235,7 +244,7 @@ class Participant:
             pin.source.skip_to(at)
             ranges[partition_id] = Range(pin.source, at, end, begins_log=at == pin.start_offset)
         self._changes.notify()
-        uploaded = await self._uploader.upload(request.key, ranges, self._object_bytes)
+        uploaded = await self.uploader.upload(request.key, ranges, self._object_bytes)
         for partition_id, extent in uploaded.extents:
             pins[partition_id].source.skip_to(extent.next_offset)
         return Reply(

@@ -45,16 +45,16 @@ from quorate_broker.features.backups.rules.formats import (
     PartitionContents,
 )
 from quorate_broker.features.backups.rules.restored_groups import GroupChanges
-from quorate_broker.features.backups.service import RESTORE_METHOD, replica_restore, restore_plan
+from quorate_broker.features.backups.service import replica_restore, restore_plan
+from quorate_broker.features.backups.service.messages import RESTORE_STATUS, FounderStatus
 from quorate_broker.features.backups.service.replica_restore import (
     Replica,
     ReplicaRestorer,
 )
-from quorate_broker.features.backups.service.restore_plan import FounderStatus
 from quorate_broker.features.backups.shapes import Candidate, Restore
 from quorate_broker.features.backups.store import leases, reading, tiered_objects
 from quorate_broker.interfaces.admin.shapes import format_time
-from quorate_broker.interfaces.net.peers.peers import PeerLost
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.membership import pod_info
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP, METADATA_TOPIC
 from quorate_broker.runtime.resources import BrokerResources
@@ -103,28 +103,23 @@ class Restorer:
             raise BackupError("the backup has tiered topics: set object.store.url on all brokers")
         return environment.open_store(location, environment.random)
 
-    async def serve(self) -> bytes:
-        """Return the encoded `FounderStatus` of this broker."""
+    async def describe(self) -> FounderStatus:
+        """Return the state of this broker's restore, for another founder."""
         rack = pod_info.rack(self._settings, pod_info.read(self._settings.pod_info_dir), None)
         is_downloaded = self._status["state"] in ("waiting", "completed")
         status = FounderStatus(rack or "", is_downloaded)
         with contextlib.suppress(OSError):
             free_bytes = await self._disks.call(self._resources.datadir.free_bytes)
             status = msgspec.structs.replace(status, free_bytes=free_bytes)
-        return msgspec.msgpack.encode(status)
+        return status
 
     async def _ask(self, node_id: int) -> FounderStatus:
         try:
-            is_me = node_id == self._settings.node_id
-            peers = self._resources.peers
-            body = (
-                await self.serve() if is_me else await peers.request(node_id, RESTORE_METHOD, b"")
-            )
-        except (PeerLost, TimeoutError) as error:
+            return await self._resources.calls.ask(node_id, RESTORE_STATUS, None)
+        except NoResponse as error:
             raise BackupError(f"broker {node_id} does not respond") from error
         except KafkaError as error:
             raise BackupError(f"broker {node_id}: {error.message}") from error
-        return msgspec.msgpack.decode(body, type=FounderStatus)
 
     def _report(self, task: object, problem: str) -> None:
         if problem and problem not in self._problems.values():

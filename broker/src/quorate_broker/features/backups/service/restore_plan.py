@@ -32,6 +32,7 @@ from quorate_broker.features.backups.rules.differences import TieredStorage
 from quorate_broker.features.backups.rules.formats import BackupError, Extent, PartitionContents
 from quorate_broker.features.backups.rules.restored_groups import RestoredGroups
 from quorate_broker.features.backups.rules.restored_space import InStore, Placed
+from quorate_broker.features.backups.service.messages import FounderStatus
 from quorate_broker.features.backups.store import concurrently, leases, reading, tiered_objects
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.shared.config import Settings
@@ -42,14 +43,6 @@ CONCURRENT_PARTITIONS = 8
 Partitions = dict[tuple[str, int], PartitionContents]
 FindStoreProblem = Callable[[], Awaitable[str]]
 """Returns why the new cluster cannot write to its object store, or an empty string."""
-
-
-class FounderStatus(msgspec.Struct, frozen=True):
-    """The reply to another founder's request for the state of the restore."""
-
-    rack: str
-    is_downloaded: bool
-    free_bytes: int = 1 << 62
 
 
 class Ports(NamedTuple):

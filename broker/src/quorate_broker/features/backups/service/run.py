@@ -16,19 +16,25 @@ import itertools
 import logging
 import uuid
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
+from random import Random
 from typing import NamedTuple
-
-import msgspec
 
 from quorate_broker.core.metadata import snapshot
 from quorate_broker.features.backups.rules import extents, formats, incomplete
 from quorate_broker.features.backups.rules.formats import BackupError, Manifest, PartitionContents
 from quorate_broker.features.backups.service import ancestry, messages
-from quorate_broker.features.backups.service.attempt import Attempt, Send, Taken, Uploads
+from quorate_broker.features.backups.service.attempt import Attempt, Taken, Uploads
+from quorate_broker.features.backups.service.sender import Sender
 from quorate_broker.features.backups.store import catalog, leases, progress, reading
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.feature_ports import Store
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.resources import BrokerResources
+from quorate_broker.runtime.storage.disks import Disks
+from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.runtime.storage.workers import WorkQueue
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.object_store.store import ObjectStore, StoreError, put_confirmed, walk
 
 log = logging.getLogger("quorate_broker.node.backups.run")
@@ -43,6 +49,8 @@ DELETION_WAIT_S = 2 * leases.LIFETIME_S
 
 
 MayDiscard = Callable[[], Awaitable[bool]]
+NewAttempt = Callable[[Uploads, bool], Attempt]
+"""Builds an attempt. The flag says whether it is the last one."""
 
 
 class Options(NamedTuple):
@@ -52,73 +60,76 @@ class Options(NamedTuple):
     """Read all objects back, and upload the records of damaged ones again."""
 
 
+@dataclass(eq=False, kw_only=True)
 class BackupRun:
     """A backup that this broker takes."""
 
-    def __init__(
-        self,
-        resources: BrokerResources,
-        parts: BrokerComponents,
-        store: ObjectStore,
-        name: str,
-        options: Options,
-    ) -> None:
-        self.name = name
-        self.cluster_name = parts.settings.cluster_name
-        self.cluster_id = parts.controller.image.cluster_id
-        self.started_ms = parts.clock.wall_ms()
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    controller: Controller
+    disks: Disks
+    memory: MemoryBudget
+    tiering: Store
+    resources: BrokerResources
+    store: ObjectStore
+    sender: Sender
+    new_attempt: NewAttempt
+    name: str
+    options: Options
+
+    def __post_init__(self) -> None:
+        self.cluster_name = self.dynamic_config.current.cluster_name
+        self.cluster_id = self.controller.image.cluster_id
+        self.started_ms = self.clock.wall_ms()
         self.problem = ""
         """Why the backup is waiting, or why its last attempt has failed."""
-        run_id = parts.random.randbytes(12).hex()
-        notes = progress.Notes(store, self.cluster_id, run_id, self.started_ms)
+        run_id = self.random.randbytes(12).hex()
+        notes = progress.Notes(self.store, self.cluster_id, run_id, self.started_ms)
         self.uploads = Uploads(f"{formats.cluster_folder(self.cluster_id)}{run_id}/", notes)
-        self._parts = parts
-        self._store = store
-        self._resources = resources
-        self._options = options
         self._verified: set[formats.Extent] = set()
 
-    async def take(self, send: Send) -> Manifest:
+    async def take(self) -> Manifest:
         """Take the backup and return its manifest. Raises BackupError and StoreError."""
         async with contextlib.AsyncExitStack() as stack:
             lease = await self._acquire_lease(stack)
-            await self._check_shared(send, lease)
-            listing = await reading.list_manifests(self._store)
+            await self._check_shared(lease)
+            listing = await reading.list_manifests(self.store)
             stored = listing.manifests
             await self._load_reusable(formats.newest(stored, cluster_id=self.cluster_id))
             may_discard = functools.partial(self.uploads.notes.withdraw, lease, stored)
             try:
-                taken = await self._attempt(send)
+                taken = await self._attempt()
                 sizes = await self._check_stored(taken.contents)
                 await self._discard(self._list_replaced(taken.contents, sizes), may_discard)
                 manifest = await self._write_contents(taken, stored)
-                if self._options.verifies:
-                    await reading.read_contents(self._store, manifest)
+                if self.options.verifies:
+                    await reading.read_contents(self.store, manifest)
                 await self._check_name_is_free(listing)
-                await self._parts.store.check_owner()
+                await self.tiering.check_owner()
                 lease.check()
             except (BackupError, StoreError):
                 await self._discard_uploads(may_discard)
                 raise
             await put_confirmed(
-                self._store, formats.manifest_key(self.name), formats.encode_manifest(manifest)
+                self.store, formats.manifest_key(self.name), formats.encode_manifest(manifest)
             )
             await self.uploads.notes.clear()
             return manifest
 
-    async def _check_shared(self, send: Send, lease: leases.Lease) -> None:
+    async def _check_shared(self, lease: leases.Lease) -> None:
         """Raise BackupError if another broker sees another store, as with an unmounted share."""
 
         async def lacks_lease(node_id: int) -> bool:
             try:
-                return not msgspec.msgpack.decode(
-                    await send(node_id, messages.FindLease(lease.key))
+                return not await self.sender.ask(
+                    node_id, messages.FIND_LEASE, messages.FindLease(lease.key)
                 )
-            except BackupError:  # the broker is down or older, which proves nothing
+            except BackupError:  # the broker is down, which proves nothing
                 return False
 
-        me = self._parts.settings.node_id
-        others = sorted(self._parts.controller.image.brokers.keys() - {me})
+        me = self.dynamic_config.current.node_id
+        others = sorted(self.controller.image.brokers.keys() - {me})
         answers = await asyncio.gather(*map(lacks_lease, others))
         if apart := list(itertools.compress(others, answers)):
             raise BackupError(
@@ -131,13 +142,13 @@ class BackupRun:
             *(one.name for one in listing.manifests),
             *map(catalog.name_of, listing.unreadable),
         ]
-        if self.name in names or await reading.read_manifest(self._store, self.name):
+        if self.name in names or await reading.read_manifest(self.store, self.name):
             raise BackupError(f"the store already has a backup {self.name}: choose another name")
 
     async def _discard_uploads(self, may_discard: MayDiscard) -> None:
         """Delete this run's objects, which may have filled the store."""
         with contextlib.suppress(StoreError):
-            keys = [stored.key async for stored in walk(self._store, self.uploads.folder)]
+            keys = [stored.key async for stored in walk(self.store, self.uploads.folder)]
             await self._discard(keys, may_discard)
 
     def _list_replaced(self, contents: formats.Contents, stored: Iterable[str]) -> list[str]:
@@ -150,14 +161,14 @@ class BackupRun:
         with contextlib.suppress(StoreError, BackupError):
             if keys and await may_discard():
                 for key in keys:
-                    await self._store.delete(key)
+                    await self.store.delete(key)
 
     async def _acquire_lease(self, stack: contextlib.AsyncExitStack) -> leases.Lease:
-        clock = self._parts.clock
-        source = self._parts.random
+        clock = self.clock
+        source = self.random
         deadline_ms = clock.monotonic_ms() + DELETION_WAIT_S * 1000
         while clock.monotonic_ms() < deadline_ms:
-            holding = leases.hold(self._store, leases.Kind.BACKUP, source)
+            holding = leases.hold(self.store, leases.Kind.BACKUP, source)
             try:
                 lease = await stack.enter_async_context(holding)
             except leases.StoreBusyError as error:
@@ -181,29 +192,29 @@ class BackupRun:
                 self.uploads.resumable.setdefault(partition_id, []).append(extent)
 
     async def _read_partitions(self, previous: Manifest | None) -> tuple[PartitionContents, ...]:
-        if previous is None or self._options.is_full:
+        if previous is None or self.options.is_full:
             return ()
         try:
-            return (await reading.read_contents(self._store, previous)).partitions
+            return (await reading.read_contents(self.store, previous)).partitions
         except BackupError as error:
             log.warning("Backup %s uploads all records again, because %s", self.name, error)
             return ()
 
     async def _list_sizes(self) -> dict[str, int]:
         folder = formats.cluster_folder(self.cluster_id)
-        return {one.key: one.size async for one in walk(self._store, folder)}
+        return {one.key: one.size async for one in walk(self.store, folder)}
 
-    async def _attempt(self, send: Send) -> Taken:
+    async def _attempt(self) -> Taken:
         losses: collections.Counter[tuple[str, ...]] = collections.Counter()
         for number in range(ATTEMPTS):
             is_last = number == ATTEMPTS - 1
             if number:
                 log.info("Backup %s starts a new attempt: %s", self.name, self.problem)
                 pause_s = min(FIRST_PAUSE_S * number, MAX_PAUSE_S)
-                await asyncio.sleep(pause_s * self._parts.random.uniform(1, 1.5))
+                await asyncio.sleep(pause_s * self.random.uniform(1, 1.5))
             try:
-                taken = await Attempt(self._parts, send, self.uploads, is_last).run()
-                if self._options.verifies:
+                taken = await self.new_attempt(self.uploads, is_last).run()
+                if self.options.verifies:
                     await self._verify(taken.contents)
             except BackupError as error:
                 self.problem = str(error)
@@ -217,13 +228,12 @@ class BackupRun:
 
     async def _verify(self, contents: formats.Contents) -> None:
         """Raise BackupError if an object is damaged, and make the next attempt replace it."""
-        parts = self._parts
         damaged = await catalog.verify_extents(
-            self._store,
+            self.store,
             [one for one in contents.extents() if one not in self._verified],
             lambda _: None,
-            parts.memory.downloads(catalog.CONCURRENT_REQUESTS),
-            lambda check: parts.disks.call(check, WorkQueue.UPLOADS),
+            self.memory.downloads(catalog.CONCURRENT_REQUESTS),
+            lambda check: self.disks.call(check, WorkQueue.UPLOADS),
         )
         self._verified = {one for one in contents.extents() if one.key not in damaged}
         for stored in self.uploads.extents.values():
@@ -249,8 +259,8 @@ class BackupRun:
     async def _write_contents(self, taken: Taken, stored: list[Manifest]) -> Manifest:
         contents = taken.contents
         key = f"{self.uploads.folder}contents"
-        data = await self._parts.disks.call(lambda: formats.encode_contents(contents))
-        await put_confirmed(self._store, key, data)
+        data = await self.disks.call(lambda: formats.encode_contents(contents))
+        await put_confirmed(self.store, key, data)
         state = snapshot.decode(contents.metadata)
         topics = [one for one in state.topics if not one.internal]
         return Manifest(
@@ -258,7 +268,7 @@ class BackupRun:
             cluster_id=self.cluster_id,
             started_ms=self.started_ms,
             cut_ms=taken.cut_ms,
-            completed_ms=self._parts.clock.wall_ms(),
+            completed_ms=self.clock.wall_ms(),
             topics=len(topics),
             partitions=sum(len(one.partitions) for one in topics),
             size_bytes=sum(extent.size for extent in contents.extents()),
@@ -266,7 +276,7 @@ class BackupRun:
             contents_key=key,
             contents_sha256=formats.checksum(data).hex(),
             cluster_name=self.cluster_name,
-            ancestors=ancestry.find(self._resources, stored),
-            verified=self._options.verifies,
+            ancestors=ancestry.find(self.resources, stored),
+            verified=self.options.verifies,
             missing=incomplete.describe(contents.partitions, state.topics),
         )

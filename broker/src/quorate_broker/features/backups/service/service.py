@@ -8,61 +8,57 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+from random import Random
 
 import msgspec
 
 from quorate_broker.core.metadata.topics.store_claim import StoreState
 from quorate_broker.features.backups.rules import formats
 from quorate_broker.features.backups.rules.formats import BackupError, Manifest
-from quorate_broker.features.backups.service import METHOD, messages
+from quorate_broker.features.backups.service import messages
 from quorate_broker.features.backups.service.last_backup import LastBackup
 from quorate_broker.features.backups.service.participant import Participant
 from quorate_broker.features.backups.service.run import BackupRun, Options
+from quorate_broker.features.backups.service.sender import Sender
 from quorate_broker.features.backups.service.topic_builder import TopicBuilder
 from quorate_broker.features.backups.service.topic_restore import TopicRestores
-from quorate_broker.features.backups.service.uploader import Uploader
 from quorate_broker.features.backups.shapes import Backup, DeletedBackup
 from quorate_broker.features.backups.store import catalog, leases, reading
 from quorate_broker.interfaces.admin.shapes import format_time
-from quorate_broker.interfaces.kafka.error_messages import message_of
-from quorate_broker.interfaces.net.peers.peers import REQUEST_TIMEOUT_MS, PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
-from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
-from quorate_broker.runtime.resources import BrokerResources
-from quorate_broker.shared import silence
+from quorate_broker.runtime.feature_ports import Store
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.shared.bounded_map import BoundedMap
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-from quorate_broker.shared.object_store.store import StoreError
+from quorate_broker.shared.object_store.store import ObjectStore, StoreError
 
 log = logging.getLogger("quorate_broker.node.backups.service")
 
 MAX_FAILURES = 100
 INCOMPLETE = "it is stored as incomplete, and has everything except {}"
-_NO_TIMEOUT_MS = 2**31 - 1
-_requests = msgspec.msgpack.Decoder(messages.Request)
 
 
+@dataclass(eq=False, kw_only=True)
 class BackupService:
     """Implements `backups.routes.Backups`. `run` is the background task."""
 
-    def __init__(
-        self,
-        resources: BrokerResources,
-        parts: BrokerComponents,
-        transactions: TransactionCoordinators,
-        disk_space: DiskSpaceMonitor,
-        last: LastBackup,
-    ) -> None:
-        location = parts.settings.object_store
-        assert location is not None
-        self._store = store = resources.environment.open_store(location, parts.random)
-        self.topics = TopicRestores(resources, parts, store, self._send)
-        self.topic_builder = TopicBuilder(resources, parts, store, lambda: disk_space.is_scarce)
-        self._resources = resources
-        self._last = last
-        self._parts = parts
-        self._participant = Participant(parts, transactions, Uploader(store, parts.disks))
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    controller: Controller
+    tiering: Store
+    store: ObjectStore
+    sender: Sender
+    last: LastBackup
+    participant: Participant
+    topics: TopicRestores
+    topic_builder: TopicBuilder
+    new_run: Callable[[str, Options], BackupRun]
+
+    def __post_init__(self) -> None:
         self._running: BackupRun | None = None
         self._started: asyncio.Queue[BackupRun] = asyncio.Queue(1)
         self._starting = asyncio.Lock()
@@ -75,12 +71,12 @@ class BackupService:
                 await self._take(await self._started.get())
                 self._running = None
         finally:
-            self._participant.finish()
+            self.participant.finish()
 
     async def _take(self, run: BackupRun) -> None:
         log.info("Backup %s has started", run.name)
         try:
-            manifest = await run.take(self._send)
+            manifest = await run.take()
         except (BackupError, StoreError) as error:
             run.problem = str(error)
             log.error("Backup %s has failed: %s", run.name, error)
@@ -94,7 +90,10 @@ class BackupService:
             sizes = manifest.size_bytes, manifest.uploaded_bytes
             log.info("Backup %s is complete: %d bytes, %d uploaded", run.name, *sizes)
             news = messages.Completed(manifest.cut_ms)
-            sent = (self._send(one, news) for one in self._parts.controller.image.brokers)
+            sent = (
+                self.sender.ask(one, messages.COMPLETED, news)
+                for one in self.controller.image.brokers
+            )
             await asyncio.gather(*sent, return_exceptions=True)
             return
         self._failed.put_last(run.name, {**_describe_run(run), "state": "failed"})
@@ -108,7 +107,7 @@ class BackupService:
             if same := [one for one in running if one["name"] == name]:
                 return same[0]
             if (manifest := await self._read_manifest(name)) is not None:
-                if manifest.cluster_id != self._parts.controller.image.cluster_id:
+                if manifest.cluster_id != self.controller.image.cluster_id:
                     raise KafkaError(
                         ErrorCode.DUPLICATE_RESOURCE,
                         f"the store already has a backup {name} of the cluster "
@@ -123,7 +122,7 @@ class BackupService:
             await self._check_owner()
             self._failed.pop(name, None)
             options = Options(is_full, verifies)
-            self._running = BackupRun(self._resources, self._parts, self._store, name, options)
+            self._running = self.new_run(name, options)
             self._started.put_nowait(self._running)
             return _describe_run(self._running)
 
@@ -150,11 +149,11 @@ class BackupService:
         if self._deleting.locked():
             message = "a deletion is still running: try again later"
             raise KafkaError(ErrorCode.DUPLICATE_RESOURCE, message)
-        source = self._parts.random
-        wall_ms = self._parts.clock.wall_ms
+        source = self.random
+        wall_ms = self.clock.wall_ms
         try:
             async with self._deleting:
-                done = await catalog.delete(self._store, name, source, wall_ms, keep_unknown_ms)
+                done = await catalog.delete(self.store, name, source, wall_ms, keep_unknown_ms)
         except leases.StoreBusyError as error:
             raise KafkaError(ErrorCode.DUPLICATE_RESOURCE, str(error)) from error
         except BackupError as error:
@@ -168,9 +167,9 @@ class BackupService:
 
     async def _check_owner(self) -> None:
         try:
-            await self._parts.store.check_owner()
+            await self.tiering.check_owner()
         except StoreError as error:
-            is_refused = self._parts.store.state in (
+            is_refused = self.tiering.state in (
                 StoreState.NOT_OWNER,
                 StoreState.WRONG_STORE,
             )
@@ -179,7 +178,7 @@ class BackupService:
 
     async def _read_manifest(self, name: str) -> Manifest | None:
         try:
-            return await reading.read_manifest(self._store, name)
+            return await reading.read_manifest(self.store, name)
         except StoreError as error:
             raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
         except BackupError as error:
@@ -190,76 +189,33 @@ class BackupService:
 
         async def ask(node_id: int) -> list[Backup]:
             try:
-                reply = await self._send(node_id, messages.Describe())
+                return await self.sender.ask(node_id, messages.DESCRIBE, messages.Describe())
             except BackupError:
                 return []
-            return msgspec.msgpack.decode(reply, type=list[Backup])
 
-        brokers = sorted({self._parts.settings.node_id, *self._parts.controller.image.brokers})
+        brokers = sorted({self.dynamic_config.current.node_id, *self.controller.image.brokers})
         return [one for some in await asyncio.gather(*map(ask, brokers)) for one in some]
 
     # -- requests between brokers
 
-    async def serve(self, body: bytes) -> bytes:
-        """Serve a request of the broker that takes a backup. Raises KafkaError and MsgspecError."""
-        request: messages.Request = _requests.decode(body)
+    async def serve(self, request: messages.Request) -> object:
+        """Serve a request of the broker that takes a backup. Raises KafkaError."""
         if isinstance(request, messages.Describe):
             running = [] if self._running is None else [_describe_run(self._running)]
-            return msgspec.msgpack.encode([*running, *self._failed.values()])
+            return [*running, *self._failed.values()]
         if isinstance(request, messages.Completed):
-            self._last.record(request.cut_ms)
-            return b""
+            self.last.record(request.cut_ms)
+            return msgspec.Raw()  # an empty body
         try:
             if isinstance(request, messages.KeepAlive):
-                return msgspec.msgpack.encode(self._participant.keep_alive(request.attempt))
+                return self.participant.keep_alive(request.attempt)
             if isinstance(request, messages.FindLease):
-                return msgspec.msgpack.encode(await leases.exists(self._store, request.key))
+                return await leases.exists(self.store, request.key)
             if isinstance(request, messages.DescribeTopic):
-                return msgspec.msgpack.encode(await self.topic_builder.describe(request.topic_id))
-            return msgspec.msgpack.encode(await self._participant.serve(request))
+                return await self.topic_builder.describe(request.topic_id)
+            return await self.participant.serve(request)
         except (BackupError, StoreError) as error:
             raise KafkaError(ErrorCode.OPERATION_NOT_ATTEMPTED, str(error)) from error
-
-    async def _send(self, node_id: int, request: messages.Request) -> bytes:
-        if isinstance(request, messages.Compare | messages.Upload):
-            return await self._await_transfer(node_id, request)
-        is_step = isinstance(request, messages.RunStep)
-        timeout_ms = messages.STEP_TIMEOUT_MS if is_step else REQUEST_TIMEOUT_MS
-        return await self._send_once(node_id, request, timeout_ms)
-
-    async def _await_transfer(
-        self, node_id: int, request: messages.Compare | messages.Upload
-    ) -> bytes:
-        """Wait for as long as the broker says that it is working on the request."""
-
-        async def is_working() -> bool:
-            try:
-                answer = await self._send(node_id, messages.KeepAlive(request.attempt))
-            except BackupError:
-                return False
-            return msgspec.msgpack.decode(answer, type=bool)
-
-        timeout_s = messages.upload_timeout_ms(self._parts.settings) / 1000
-        try:
-            async with silence.Timeout(timeout_s):
-                sending = self._send_once(node_id, request, _NO_TIMEOUT_MS)
-                return await silence.polled(sending, is_working, timeout_s / silence.LOOKS)
-        except TimeoutError as error:
-            raise BackupError(f"broker {node_id} does not respond") from error
-
-    async def _send_once(self, node_id: int, request: messages.Request, timeout_ms: int) -> bytes:
-        body = msgspec.msgpack.encode(request)
-        try:
-            if node_id != self._parts.settings.node_id:
-                return await self._parts.peers.request(node_id, METHOD, body, timeout_ms=timeout_ms)
-            async with silence.Timeout(timeout_ms / 1000):
-                return await self.serve(body)
-        except (PeerLost, TimeoutError) as error:
-            raise BackupError(f"broker {node_id} does not respond") from error
-        except KafkaError as error:
-            is_older = error.code is ErrorCode.UNSUPPORTED_VERSION
-            why = "its version cannot take backups: upgrade it" if is_older else message_of(error)
-            raise BackupError(f"broker {node_id}: {why}") from error
 
 
 def _check_name(name: str) -> None:

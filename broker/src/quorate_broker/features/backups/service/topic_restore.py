@@ -10,12 +10,12 @@ from __future__ import annotations
 import asyncio
 import functools
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 
 import msgspec
 
 from quorate_broker.core.metadata import commands, records, snapshot
 from quorate_broker.core.metadata.replicas import placement
-from quorate_broker.core.metadata.state_machine import require
 from quorate_broker.core.metadata.topics import tiered_topics
 from quorate_broker.core.metadata.topics.topics import eligible_brokers
 from quorate_broker.core.partition.replica_state import NO_LEADER
@@ -25,15 +25,20 @@ from quorate_broker.features.backups.rules.cut import OFFSETS_TOPIC, SCHEMAS_TOP
 from quorate_broker.features.backups.rules.formats import NAME, BackupError, Contents, Manifest
 from quorate_broker.features.backups.rules.restored_space import InStore, Placed
 from quorate_broker.features.backups.service import ancestry, messages, restore_plan
-from quorate_broker.features.backups.service.attempt import Send
+from quorate_broker.features.backups.service.sender import Sender
 from quorate_broker.features.backups.shapes import TopicRestore
 from quorate_broker.features.backups.store import reading
 from quorate_broker.interfaces.admin.shapes import format_time
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.coordinators.fencing import Fencing
+from quorate_broker.runtime.feature_ports import Store
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas import retention_hold
+from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import group_names
 from quorate_broker.runtime.resources import BrokerResources
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.object_store.store import ObjectStore, StoreError
 from quorate_broker.shared.text import counted
@@ -41,27 +46,29 @@ from quorate_broker.shared.text import counted
 MAX_SEARCHED_BACKUPS = 100
 
 
+@dataclass(eq=False, kw_only=True)
 class TopicRestores:
     """Implements `backups.routes.TopicRestores`."""
 
-    def __init__(
-        self, resources: BrokerResources, parts: BrokerComponents, store: ObjectStore, send: Send
-    ) -> None:
-        self._resources = resources
-        self._parts = parts
-        self._store = store
-        self._send = send
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    peers: Peers
+    controller: Controller
+    leaders: Leaders
+    tiering: Store
+    resources: BrokerResources
+    store: ObjectStore
+    sender: Sender
+    fencing: Fencing
 
     async def start(self, name: str, old_name: str, backup: str, request_id: str) -> TopicRestore:
-        parts = self._parts
-        require(parts.controller.image, records.TOPIC_RESTORE)
         if name in (SCHEMAS_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC):
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST, f"brokers own the topic {name}: choose another name"
             )
-        if name not in parts.controller.image.topics:
+        if name not in self.controller.image.topics:
             try:
-                await parts.store.check_owner()
+                await self.tiering.check_owner()
                 manifest, contents = await self._find(old_name, backup)
                 new = await self._plan(manifest, contents, old_name, request_id)
             except BackupError as error:
@@ -69,18 +76,18 @@ class TopicRestores:
             except StoreError as error:
                 raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
             # A transaction that wrote to a deleted topic of this name would commit without that.
-            await Fencing(parts).fence_writers((name, index) for index in new.assignments or ())
+            await self.fencing.fence_writers((name, index) for index in new.assignments or ())
             command = commands.CreateTopics((msgspec.structs.replace(new, name=name),))
-            (result,) = (await parts.controller.command(command, parts.peers)).results
+            (result,) = (await self.controller.command(command, self.peers)).results
             if result.code not in (0, ErrorCode.TOPIC_ALREADY_EXISTS):
                 raise KafkaError(ErrorCode.INVALID_REQUEST, result.message)
-            await parts.controller.catch_up(parts.peers)
+            await self.controller.catch_up(self.peers)
             if not result.code:
                 old = snapshot.decode(contents.metadata).topics
                 named = [one for one in old if one.name == old_name]
                 missing = incomplete.describe(contents.partitions, named)
                 return {**await self.describe(name), "missing": missing}
-        topic = parts.controller.image.topics.get(name)
+        topic = self.controller.image.topics.get(name)
         if request_id and topic and topic.source and topic.source.request_id == request_id:
             return await self.describe(name)
         raise KafkaError(
@@ -92,21 +99,21 @@ class TopicRestores:
         """Return the named backup, or else the newest one of this cluster with the whole topic."""
         if backup:
             is_valid = NAME.fullmatch(backup)
-            named = await reading.read_manifest(self._store, backup) if is_valid else None
+            named = await reading.read_manifest(self.store, backup) if is_valid else None
             if named is None:
                 raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no backup {backup}")
             searched: Sequence[Manifest] = [named]
         else:
-            listing = await reading.list_manifests(self._store)
+            listing = await reading.list_manifests(self.store)
             for error in listing.unreadable.values():
                 raise BackupError(f"the newest backup is unknown, because {error}: name a backup")
-            searched = ancestry.own_history(self._resources, listing.manifests)[
+            searched = ancestry.own_history(self.resources, listing.manifests)[
                 -MAX_SEARCHED_BACKUPS:
             ]
         partial = ""
         for manifest in reversed(searched):
-            contents = await reading.read_contents(self._store, manifest)
-            state = restored_metadata.read(contents, (), self._parts.controller.image.knows)
+            contents = await reading.read_contents(self.store, manifest)
+            state = restored_metadata.read(contents, (), self.controller.image.knows)
             found = [one for one in state.topics if one.name == topic and not one.internal]
             missing = incomplete.describe(contents.partitions, found)
             if found and (backup or not missing):
@@ -127,7 +134,7 @@ class TopicRestores:
     async def _plan(
         self, manifest: Manifest, contents: Contents, old_name: str, request_id: str
     ) -> commands.NewTopic:
-        image = self._parts.controller.image
+        image = self.controller.image
         state = snapshot.decode(contents.metadata)
         old = next(one for one in state.topics if one.name == old_name)
         members = eligible_brokers(image)
@@ -141,8 +148,8 @@ class TopicRestores:
         is_tiered = old.config.get(tiered_topics.ENABLE) == "true"
         stored = [one for one in contents.partitions if one.topic_id == old.topic_id]
         in_store = await restore_plan.place_records(
-            functools.partial(restore_plan.find_store_problem, self._resources),
-            self._resources.settings,
+            functools.partial(restore_plan.find_store_problem, self.resources),
+            self.resources.settings,
             [Placed(one, is_tiered, assignments[one.index]) for one in stored],
             {node_id: one.free_bytes for node_id, one in replies.items()},
         )
@@ -153,22 +160,21 @@ class TopicRestores:
             topic_id=old.topic_id,
             partitions=len(rows),
             total_bytes=factor * sum(one.size for one in stored),
-            wall_ms=self._parts.clock.latest_ms(),
+            wall_ms=self.clock.latest_ms(),
             has_object_store=in_store is not InStore.NONE,
             uploads_all=is_tiered and in_store is InStore.ALL,
             request_id=request_id,
             topic_name=old_name,
         )
-        config = restored_settings.of_topic(self._parts.settings, state, old.config)
+        config = restored_settings.of_topic(self.dynamic_config.current, state, old.config)
         return commands.NewTopic(old_name, assignments=assignments, config=config, source=source)
 
     async def describe(self, name: str) -> TopicRestore:
-        parts = self._parts
-        topic = parts.controller.image.topics.get(name)
+        topic = self.controller.image.topics.get(name)
         if topic is None or (source := topic.source) is None:
             raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no restored topic {name}")
         groups = group_names(topic.id, source.partitions)
-        is_done = all(parts.leaders.get(one).leader_id != NO_LEADER for one in groups)
+        is_done = all(self.leaders.get(one).leader_id != NO_LEADER for one in groups)
         holders = sorted({node_id for info in topic.partitions for node_id in info.replicas})
         replies = (await self._ask(holders, str(topic.id))).values()
         is_done = is_done and not any(one.is_building for one in replies)
@@ -182,7 +188,7 @@ class TopicRestores:
             "total_bytes": source.total_bytes,
             "restored_bytes": source.total_bytes if is_done else restored,
             "retention_held_until": format_time(
-                retention_hold.held_until_ms(topic, parts.settings)
+                retention_hold.held_until_ms(topic, self.dynamic_config.current)
             ),
             "expiring_records": sum(one.expiring_records for one in replies),
         }
@@ -192,9 +198,9 @@ class TopicRestores:
     ) -> dict[int, messages.TopicProgress]:
         async def ask(node_id: int) -> tuple[int, messages.TopicProgress]:
             try:
-                reply = await self._send(node_id, messages.DescribeTopic(topic_id))
+                request = messages.DescribeTopic(topic_id)
+                return node_id, await self.sender.ask(node_id, messages.DESCRIBE_TOPIC, request)
             except BackupError as error:
                 return node_id, messages.TopicProgress(error=str(error))
-            return node_id, msgspec.msgpack.decode(reply, type=messages.TopicProgress)
 
         return dict(await asyncio.gather(*map(ask, node_ids)))

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.commands import Reassignment
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.replicas import placement, replication_factor
@@ -28,7 +27,6 @@ REASON = "A user changes the replication factor."
 def change_all(plan: Plan, asked: Iterable[tuple[str, int]], results: list[Result]) -> Steps:
     """Fill an empty plan, and add each topic's first reassignments or its refusal to `results`."""
     yield from plan.survey()
-    can_wait = plan.seen.image.feature_level >= records.PLANNED_RESIZING
     free_slots = _count_free_slots(plan)
     for name, factor in asked:
         moves: list[tuple[Reassignment, bool]] = []
@@ -39,7 +37,7 @@ def change_all(plan: Plan, asked: Iterable[tuple[str, int]], results: list[Resul
             continue
         first = []
         for move, copies in moves:
-            if not (copies and can_wait) or (free_slots := free_slots - 1) >= 0:
+            if not copies or (free_slots := free_slots - 1) >= 0:
                 first.append(move)
         results.append(first)
 

@@ -234,8 +234,8 @@ class Plan:
         return has_size and node_id in seen.reports
 
     def fits(self, assignment: Assignment, node_id: int, goal: Goal) -> bool:
-        """Whether the broker has room for a replica. Older versions send no measurements, so an
-        essential move may go without them, unless a full disk would delete records."""
+        """Whether the broker has room for a replica. An essential move may go without
+        measurements, unless a full disk would delete records."""
         may_guess = goal.is_essential and self.settings.storage_full_policy != "drop-oldest"
         if not (may_guess or self.is_measured(assignment, node_id)):
             return False

@@ -69,7 +69,7 @@ def find_pause(plan: Plan) -> Pause | None:
         elif node_id in seen.restarting:
             return Pause(f"Broker {node_id} is starting or stopping.")
         elif report is None:
-            return Pause(f"Broker {node_id} does not answer, or runs an older version.")
+            return Pause(f"Broker {node_id} does not answer.")
         elif report.uptime_ms < quiet_ms:
             return Pause(f"Broker {node_id} started less than {describe_duration(quiet_ms)} ago.")
     return None

@@ -45,7 +45,7 @@ class BrokerReport(msgspec.Struct, frozen=True):
     absent_ms: dict[int, int] = {}
     """For how long the sender has been unable to reach each absent broker."""
     reserve_bytes: int = 0
-    """The sender's `storage.min.free.bytes`, or 0 if it runs an older version."""
+    """The sender's `storage.min.free.bytes`."""
 
     @property
     def used_percent(self) -> float | None:

@@ -96,7 +96,7 @@ class BalancerProblem(msgspec.Struct):
     partitions: int = 0
     waiting: bool = False
     cause: str = ""
-    """A `Cause`. It is empty if the cluster leader runs an older version."""
+    """A `Cause`."""
     steps: tuple[Step, ...] = ()
     """The steps of the problem's finding. The broker that answers a user adds them."""
 

@@ -13,13 +13,14 @@ import asyncio
 import contextlib
 import logging
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
 from typing import Literal, TypeVar
 
 import msgspec
 from msgspec.structs import replace
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.topics.topics import moving_partitions
 from quorate_broker.features.balancing.counters import BalancerCounters
@@ -39,17 +40,19 @@ from quorate_broker.features.balancing.rules.status import (
 )
 from quorate_broker.features.balancing.service.intake import Intake
 from quorate_broker.features.balancing.service.meter import Meter, run_steps
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
-from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager, group_name
 from quorate_broker.runtime.scan_interval import scan_interval_s
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.balancing.balancer")
 
-METHOD = "balancer"
 TIMEOUT_MS = 1_500
 """Admin API clients wait only two seconds."""
 TICK_MS = 1_000
@@ -68,22 +71,34 @@ class BalancerRequest(msgspec.Struct, frozen=True):
     history: History | None = None
 
 
-class Balancer:
-    """`run` is the background task."""
+REQUESTS = Method[BalancerRequest, object]("balancer")
+"""The call as a broker serves it. The following methods give each kind its type of response."""
+REPORT = Method[BalancerRequest, BrokerReport](REQUESTS.name, TIMEOUT_MS)
+RATES = Method[BalancerRequest, tuple[Rate, ...]](REQUESTS.name, TIMEOUT_MS)
+STATUS = Method[BalancerRequest, BalancerStatus](REQUESTS.name, TIMEOUT_MS)
+NOTIFY = Method[BalancerRequest, bool](REQUESTS.name, TIMEOUT_MS)
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        disk: DiskSpaceMonitor,
-        dns: DnsReadiness,
-        changed: Callable[[], None],
-    ) -> None:
-        """`changed` is called when `latest` has changed in more than its measurements."""
-        self._parts = parts
-        self._dns = dns
-        self._changed = changed
-        self._meter = Meter(parts, disk)
-        self._intake = Intake(parts, disk)
+
+@dataclass(eq=False, kw_only=True)
+class Balancer:
+    """Plans and starts moves in the background task `run`.
+
+    `changed` is called when `latest` has changed in more than its measurements.
+    """
+
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    peers: Peers
+    calls: Calls
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    meter: Meter
+    intake: Intake
+    dns: DnsReadiness
+    changed: Callable[[], None]
+
+    def __post_init__(self) -> None:
         self._absences = Absences()
         self._history = History()
         """The history that this broker has last sent or received."""
@@ -99,28 +114,27 @@ class Balancer:
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._intake.run(), name="incoming replicas")
+            tasks.create_task(self.intake.run(), name="incoming replicas")
             await self._run_rounds()
 
     async def _run_rounds(self) -> None:
-        parts = self._parts
         while True:
             await asyncio.sleep(self._choose_tick_ms() / 1000)
-            scheduler = parts.replica_manager.scheduler
-            now_ms = parts.clock.monotonic_ms()
-            settings = parts.settings
-            members = (one.node_id for one in parts.controller.image.members)
-            alive = {node_id: parts.peers.alive(node_id) for node_id in members}
+            scheduler = self.replica_manager.scheduler
+            now_ms = self.clock.monotonic_ms()
+            settings = self.dynamic_config.current
+            members = (one.node_id for one in self.controller.image.members)
+            alive = {node_id: self.peers.alive(node_id) for node_id in members}
             self._absences.observe(alive, now_ms, settings.balancer_broker_absence_ms)
             if scheduler.election_gate.leaderless:
                 continue  # a plan would delay the elections, and be outdated after them
-            if now_ms - self._meter.sampled_ms >= settings.balancer_interval_ms:
-                await run_steps(self._meter.sample())
-            if not parts.controller.leads or not self._has_work():
+            if now_ms - self.meter.sampled_ms >= settings.balancer_interval_ms:
+                await run_steps(self.meter.sample())
+            if not self.controller.leads or not self._has_work():
                 self._planner = self._planned_for = self._requested_ms = None
                 self.avoided = frozenset()
                 self._publish(None)
-            elif parts.controller.caught_up:
+            elif self.controller.caught_up:
                 try:
                     await self._plan_if_due(now_ms)
                 except KafkaError as error:
@@ -130,35 +144,34 @@ class Balancer:
 
     @property
     def _is_resizing(self) -> bool:
-        if not self._parts.controller.leads:
+        if not self.controller.leads:
             return False
-        image = self._parts.controller.image
+        image = self.controller.image
         pending = (topic.pending_factor for topic in image.topics.values())
         return bool(image.draining or image.departures or image.filling or any(pending))
 
     def _choose_tick_ms(self) -> float:
-        tick_ms = min(TICK_MS, self._parts.settings.balancer_interval_ms)
-        count = self._parts.controller.image.partition_count
+        tick_ms = min(TICK_MS, self.dynamic_config.current.balancer_interval_ms)
+        count = self.controller.image.partition_count
         busy_ms = max(BUSY_TICK_MS, 1000 * scan_interval_s(count, PLAN_US_PER_PARTITION))
         return min(tick_ms, busy_ms) if self._is_resizing else tick_ms
 
     def _has_work(self) -> bool:
-        if self._parts.settings.balancer_mode != "off" or self._is_resizing:
+        if self.dynamic_config.current.balancer_mode != "off" or self._is_resizing:
             return True
-        return any(moving_partitions(self._parts.controller.image))
+        return any(moving_partitions(self.controller.image))
 
     # -- the rounds of the cluster leader
 
     async def _plan_if_due(self, now_ms: int) -> None:
-        parts = self._parts
-        image = self._parts.controller.image
+        image = self.controller.image
         planner = self._planner = self._planner or Planner(self._history)
-        delay_ms = parts.settings.balancer_broker_absence_ms
+        delay_ms = self.dynamic_config.current.balancer_broker_absence_ms
         overdue = {i: ms >= delay_ms for i, ms in self._absences.durations(now_ms).items()}
         leaving = image.draining, image.departures
         brokers = image.maintenance, leaving, image.filling, self._find_able()
         state = overdue, image.settings_version, brokers, self._requested_ms
-        interval_ms = parts.settings.balancer_interval_ms
+        interval_ms = self.dynamic_config.current.balancer_interval_ms
         if self._is_resizing:  # an administrator waits for the end
             interval_ms = min(interval_ms, RESIZING_TICKS * round(self._choose_tick_ms()))
         is_due = now_ms - self._planned_ms >= interval_ms
@@ -168,7 +181,7 @@ class Balancer:
         self._planned_for = state
         plan = Plan(await self._observe())
         await run_steps(planner.fill(plan))
-        if not parts.controller.leads or parts.settings is not plan.settings:
+        if not self.controller.leads or self.dynamic_config.current is not plan.settings:
             return
         self.avoided = frozenset(plan.excluded)
         started = await self._reassign(planner.choose(plan))
@@ -182,48 +195,38 @@ class Balancer:
         # A broker that has just restarted, which pauses the balancer, has lost its copy.
         if planner.history != self._history or (is_paused and planner.history != History()):
             self._history = planner.history
-            running, ended = map(
-                self._for_all_versions, (self._history.running, self._history.ended)
-            )
-            sent = replace(self._history, running=running, ended=ended)
-            await self._ask_all(BalancerRequest("history", sent), bool)
+            await self._ask_all(NOTIFY, BalancerRequest("history", self._history))
         if not is_paused:
             await self._refill_returned(planner)
 
-    def _for_all_versions(self, moves: Iterable[BalancerMove]) -> tuple[BalancerMove, ...]:
-        """Replace the goals that a broker of an older version could not decode."""
-        if self._parts.controller.image.feature_level >= records.PLANNED_RESIZING:
-            return tuple(moves)
-        return tuple(
-            replace(one, goal=Goal.REASSIGNMENT) if one.goal.is_requested else one for one in moves
-        )
-
     def _find_alive(self) -> set[int]:
-        members = self._parts.controller.image.members
-        peers = self._parts.peers
+        members = self.controller.image.members
+        peers = self.peers
         return {one.node_id for one in members if peers.alive(one.node_id)}
 
     def _find_able(self) -> set[int]:
-        parts = self._parts
-        leaders = self._parts.leaders
+        leaders = self.leaders
         unable = leaders.starting | leaders.stopping | leaders.short | leaders.hung
-        healthy = self._find_alive() - unable - parts.controller.image.maintenance
-        return {i for i in healthy if i == parts.settings.node_id or self._dns.is_resolvable(i)}
+        healthy = self._find_alive() - unable - self.controller.image.maintenance
+        return {
+            i
+            for i in healthy
+            if i == self.dynamic_config.current.node_id or self.dns.is_resolvable(i)
+        }
 
     async def _observe(self) -> Observation:
-        parts = self._parts
-        leaders = self._parts.leaders
-        image = self._parts.controller.image
-        found = await self._ask_all(BalancerRequest("report"), BrokerReport)
-        now_ms = parts.clock.monotonic_ms()
+        leaders = self.leaders
+        image = self.controller.image
+        found = await self._ask_all(REPORT, BalancerRequest("report"))
+        now_ms = self.clock.monotonic_ms()
         alive = self._find_alive()
         absent_ms = self._absences.agree(found.values(), now_ms)
         requested_ms = self._requested_ms
         return Observation(
             image=image,
-            settings=parts.settings,
+            settings=self.dynamic_config.current,
             now_ms=now_ms,
-            wall_ms=parts.clock.wall_ms(),
+            wall_ms=self.clock.wall_ms(),
             reports=found,
             alive=alive,
             able=self._find_able(),
@@ -236,8 +239,8 @@ class Balancer:
         )
 
     def _find_in_sync(self, topic: Topic, index: int) -> Collection[int]:
-        lead = self._parts.leaders.get(group_name(topic.id, index))
-        return lead.isr if self._parts.peers.alive(lead.leader_id) else ()
+        lead = self.leaders.get(group_name(topic.id, index))
+        return lead.isr if self.peers.alive(lead.leader_id) else ()
 
     async def _reassign(
         self, chosen: dict[BalancerMove, commands.Reassignment]
@@ -246,7 +249,7 @@ class Balancer:
         if not chosen:
             return []
         command = commands.ReassignPartitions(tuple(chosen.values()))
-        reply = await self._parts.controller.command(command, self._parts.peers)
+        reply = await self.controller.command(command, self.peers)
         accepted = [move for move, one in zip(chosen, reply.results, strict=True) if not one.code]
         for move in accepted:
             self._started[move.goal] += 1 if move.state == "running" else 0
@@ -263,74 +266,68 @@ class Balancer:
         before, after = (one and replace(one, brokers=()) for one in (self.latest, status))
         self.latest = status
         if after != before:
-            self._changed()
+            self.changed()
 
     async def _end_filling(self, plan: Plan) -> None:
         if plan.filled:
             command = commands.EndFilling(tuple(plan.filled))
-            await self._parts.controller.command(command, self._parts.peers)
+            await self.controller.command(command, self.peers)
         for node_id, share in plan.filled.items():
             log.info("Broker %d has %s", node_id, share)
 
     async def _refill_returned(self, planner: Planner) -> None:
-        parts = self._parts
         returned = tuple(sorted({*self._absences.returned, *planner.laggards.recovered}))
-        if returned and parts.settings.balancer_mode == "on":
-            await parts.controller.command(commands.Rebalance(returned), parts.peers)
+        if returned and self.dynamic_config.current.balancer_mode == "on":
+            await self.controller.command(commands.Rebalance(returned), self.peers)
             log.info("Brokers %s are back, and get their share of the replicas", list(returned))
         self._absences.returned.clear()
         planner.laggards.recovered.clear()
 
     # -- requests between brokers
 
-    async def serve(self, body: bytes) -> bytes:
-        asked = msgspec.msgpack.decode(body, type=BalancerRequest)
-        now_ms = self._parts.clock.monotonic_ms()
-        answer: object = True
+    async def serve(self, asked: BalancerRequest) -> object:
+        now_ms = self.clock.monotonic_ms()
         match asked.kind:
             case "report":
-                answer = await self._meter.report(self._absences.durations(now_ms))
+                return await self.meter.report(self._absences.durations(now_ms))
             case "rates":
-                answer = self._meter.rates
+                return self.meter.rates
             case "status":
                 if self.latest is None:
                     raise KafkaError(ErrorCode.NOT_CONTROLLER, "the balancer has not run here yet")
                 age_s = (now_ms - self._planned_ms) // 1000
-                moves = self._for_all_versions(self.latest.moves)
-                answer = replace(self.latest, moves=moves, seconds_since_last_tick=age_s)
+                return replace(self.latest, seconds_since_last_tick=age_s)
             case "level":
                 self._requested_ms = now_ms
             case "history":
                 self._history = asked.history or History()
-        return msgspec.msgpack.encode(answer)
+        return True
 
-    async def _ask(self, node_id: int, request: BalancerRequest, kind: type[T]) -> T | None:
-        """Returns None if the broker does not answer, or runs a version without the balancer."""
-        peers = self._parts.peers
-        body = msgspec.msgpack.encode(request)
-        with contextlib.suppress(PeerLost, TimeoutError, KafkaError, msgspec.MsgspecError):
-            if node_id == peers.me.node_id:
-                return msgspec.msgpack.decode(await self.serve(body), type=kind)
-            if peers.alive(node_id):
-                answer = await peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-                return msgspec.msgpack.decode(answer, type=kind)
+    async def _ask(
+        self, node_id: int, method: Method[BalancerRequest, T], request: BalancerRequest
+    ) -> T | None:
+        """Returns None if the broker does not answer."""
+        if self.peers.alive(node_id):
+            with contextlib.suppress(NoResponse, KafkaError):
+                return await self.calls.ask(node_id, method, request)
         return None
 
-    async def _ask_all(self, request: BalancerRequest, kind: type[T]) -> dict[int, T]:
-        members = [one.node_id for one in self._parts.controller.image.members]
-        async with asyncio.TaskGroup() as tasks:
-            asked = {i: tasks.create_task(self._ask(i, request, kind)) for i in members}
-        return {i: answer for i, task in asked.items() if (answer := task.result()) is not None}
+    async def _ask_all(
+        self, method: Method[BalancerRequest, T], request: BalancerRequest
+    ) -> dict[int, T]:
+        members = (one.node_id for one in self.controller.image.members)
+        alive = filter(self.peers.alive, members)
+        return (await self.calls.ask_all(alive, method, request)).received
 
     # -- the Admin API
 
     async def status(self) -> BalancerStatus:
-        mode = self._parts.settings.balancer_mode
-        leader_id = self._parts.controller.leader_id
-        found = await self._ask(leader_id, BalancerRequest("status"), BalancerStatus)
+        mode = self.dynamic_config.current.balancer_mode
+        leader_id = self.controller.leader_id
+        found = await self._ask(leader_id, STATUS, BalancerRequest("status"))
         if mode == "off":
             return found if found and found.status == "off" else BalancerStatus("off", mode)
-        cause = "The cluster leader is new, does not answer, or runs an older version."
+        cause = "The cluster leader is new, or does not answer."
         return found or BalancerStatus("starting", mode, cause)
 
     async def plan_factors(self, asked: Sequence[tuple[str, int]]) -> list[factors.Result]:
@@ -340,15 +337,15 @@ class Balancer:
         return results
 
     async def level_leaders(self) -> None:
-        await self._ask(self._parts.controller.leader_id, BalancerRequest("level"), bool)
+        await self._ask(self.controller.leader_id, NOTIFY, BalancerRequest("level"))
 
     async def traffic(self, limit: int) -> ClusterTraffic:
-        found = await self._ask_all(BalancerRequest("rates"), list[Rate])
-        image = self._parts.controller.image
+        found = await self._ask_all(RATES, BalancerRequest("rates"))
+        image = self.controller.image
         rates = [rate for some in found.values() for rate in some if rate.topic in image.topics]
 
         def find_leader(key: Key) -> int:
-            return self._parts.leaders.get(group_name(image.topics[key[0]].id, key[1])).leader_id
+            return self.leaders.get(group_name(image.topics[key[0]].id, key[1])).leader_id
 
         return ClusterTraffic(
             reports.busiest_topics(rates, limit),
@@ -359,8 +356,8 @@ class Balancer:
     def counters(self) -> BalancerCounters:
         problems = self.latest.problems if self.latest else ()
         return BalancerCounters(
-            topics=tuple(self._meter.list_totals()),
-            busiest=self._meter.list_busiest(),
+            topics=tuple(self.meter.list_totals()),
+            busiest=self.meter.list_busiest(),
             moves=self._started.copy(),
             problems=Counter(one.goal for one in problems if not one.waiting),
         )

@@ -14,9 +14,11 @@ from collections.abc import Iterator
 from quorate_broker.core.partition.ports import ClientTraffic
 from quorate_broker.features.balancing.rules.plan import Steps
 from quorate_broker.features.balancing.rules.reports import BrokerReport, Rate
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import pacing
+from quorate_broker.shared.cluster_clock import ClusterClock
 from quorate_broker.shared.errors import still_starting
 
 BUSIEST_PARTITIONS = 10
@@ -29,20 +31,28 @@ async def run_steps(steps: Steps) -> None:
 
 
 class Meter:
-    def __init__(self, parts: BrokerComponents, disk: DiskSpaceMonitor) -> None:
-        self._parts = parts
+    def __init__(
+        self,
+        clock: ClusterClock,
+        controller: Controller,
+        replica_manager: ReplicaManager,
+        disk: DiskSpaceMonitor,
+    ) -> None:
+        self._clock = clock
+        self._controller = controller
+        self._replica_manager = replica_manager
         self._disk = disk
-        self._started_ms = self.sampled_ms = parts.clock.monotonic_ms()
+        self._started_ms = self.sampled_ms = clock.monotonic_ms()
         self._totals: dict[uuid.UUID, ClientTraffic] = defaultdict(ClientTraffic)
         self.rates: tuple[Rate, ...] = ()
 
     def sample(self) -> Steps:
         """Turn the traffic since the previous sample into `rates`."""
-        manager = self._parts.replica_manager
-        topics = self._parts.controller.image.topics_by_id
+        manager = self._replica_manager
+        topics = self._controller.image.topics_by_id
         if manager.lending is not None:
             manager.lending.count_traffic()
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self._clock.monotonic_ms()
         seconds = max(1, now_ms - self.sampled_ms) / 1000
         self.sampled_ms = now_ms
         rates = []
@@ -62,7 +72,6 @@ class Meter:
 
     async def report(self, absent_ms: dict[int, int]) -> BrokerReport:
         """Raises KafkaError until the disk has been measured."""
-        parts = self._parts
         disk = self._disk
         if not disk.is_measured:
             raise still_starting()
@@ -71,16 +80,16 @@ class Meter:
 
         def scan() -> Steps:
             nonlocal leaders
-            for topic in tuple(parts.controller.image.topics.values()):
+            for topic in tuple(self._controller.image.topics.values()):
                 for index in range(len(topic.partitions)):
-                    if partition := parts.replica_manager.peek(topic.id, index):
+                    if partition := self._replica_manager.peek(topic.id, index):
                         sizes.setdefault(topic.name, {})[index] = partition.state.size_bytes
                         if partition.is_leader:
                             leaders += 1
                     yield
 
         await run_steps(scan())
-        uptime_ms = parts.clock.monotonic_ms() - self._started_ms
+        uptime_ms = self._clock.monotonic_ms() - self._started_ms
         space = disk.usable_bytes, max(0, disk.usable_bytes - disk.free_bytes)
         return BrokerReport(
             uptime_ms, *space, sizes, self.rates, leaders, absent_ms, disk.reserve_bytes
@@ -88,7 +97,7 @@ class Meter:
 
     def list_totals(self) -> Iterator[tuple[str, int, int]]:
         """Yield each topic's name, bytes in and bytes out, up to the latest sample."""
-        topics = self._parts.controller.image.topics_by_id
+        topics = self._controller.image.topics_by_id
         for topic_id, total in self._totals.items():
             if topic := topics.get(topic_id):
                 yield topic.name, total.bytes_in, total.bytes_out

@@ -9,7 +9,7 @@ from typing import Annotated
 import msgspec
 from starlette.exceptions import HTTPException
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import (
     create_partitions,
@@ -173,11 +173,7 @@ async def delete(user: User, asked: Deletion) -> Plan:
         return f"Topic {topic.name} was deleted."
 
     kept_ms = user.context.settings.topic_delete_retention_ms
-    is_kept = (
-        kept_ms > 0
-        and user.context.image.feature_level >= records.STORAGE_CARE
-        and not topic.internal
-    )
+    is_kept = kept_ms > 0 and not topic.internal
     effects = [
         f"Topic {topic.name} will be deleted, with all records in its "
         f"{counted(len(topic.partitions), 'partition')}. Its producers and consumers will fail.",

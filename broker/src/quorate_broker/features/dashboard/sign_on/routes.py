@@ -14,8 +14,6 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
-from quorate_broker.core.metadata import records
-from quorate_broker.core.metadata.state_machine import require
 from quorate_broker.core.security import audit, membership
 from quorate_broker.core.security.principal import Client, Principal
 from quorate_broker.core.security.sasl import AuthenticationFailed, AuthenticationUnavailable
@@ -105,7 +103,6 @@ class SignOn:
         host = client_of(request.scope).host
         if not context.settings.dashboard_oidc_issuer_url:
             raise HTTPException(404, "single sign-on is disabled: set dashboard.oidc.issuer.url")
-        require(context.image, records.DASHBOARD_SESSIONS)
         await lazy_imports.prepare("features.dashboard.sign_on.provider")
         from quorate_broker.features.dashboard.sign_on.provider import Provider
 

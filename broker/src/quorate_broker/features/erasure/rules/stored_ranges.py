@@ -46,8 +46,8 @@ class ListedRanges:
             self._ranges[extent.key].add((extent.position, extent.position + extent.size))
 
     def find_unlisted(self, key: str, size: int) -> list[range]:
-        """Return the bytes of a data object that no backup lists. If version 0.6 has shared the
-        object between partitions, these may be some of its bytes."""
+        """Return the bytes of a data object that no backup lists. If several partitions share the
+        object, these may be some of its bytes."""
         listed = sorted(self._ranges.get(key, ()))
         starts = [0, *(stop for _, stop in listed)]
         stops = [*(start for start, _ in listed), size]

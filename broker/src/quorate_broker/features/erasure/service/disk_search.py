@@ -15,18 +15,19 @@ from typing import NamedTuple
 
 from quorate_broker.core.log import retired
 from quorate_broker.core.log.append_journal import blocks
-from quorate_broker.core.log.datadir import JOURNAL
+from quorate_broker.core.log.datadir import JOURNAL, DataDir
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.recovery.distrust import CUT
 from quorate_broker.core.log.recovery.scan import data_end
 from quorate_broker.core.log.segments.files import opened
+from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.wire import batch
 from quorate_broker.features.erasure.rules import matching
 from quorate_broker.features.erasure.rules.matching import Count, Matcher, Places
 from quorate_broker.features.erasure.rules.scope import UNKNOWN_TOPIC, Scope, Subject
 from quorate_broker.features.erasure.shapes import DiskSearchResult, KeyPlace, KeySearchRequest
-from quorate_broker.runtime.feature import JoinedBroker
 from quorate_broker.runtime.replicas.group_names import METADATA_TOPIC
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -53,15 +54,15 @@ class _Origin(NamedTuple):
     partition: int | None
 
 
-async def search(broker: JoinedBroker, asked: KeySearchRequest) -> DiskSearchResult:
+async def search(
+    datadir: DataDir, disk: Disk, disks: Disks, image: Image, asked: KeySearchRequest
+) -> DiskSearchResult:
     """Raises KafkaError if a folder cannot be listed."""
-    parts = broker.parts
-    scope = Scope(asked.topic, parts.controller.image)
-    disk = broker.resources.environment.disk
-    found = _DiskSearch(disk, f"broker {parts.settings.node_id}", scope, asked.key)
-    steps = found.run(broker.resources.datadir.path)
+    scope = Scope(asked.topic, image)
+    found = _DiskSearch(disk, f"broker {datadir.node.node_id}", scope, asked.key)
+    steps = found.run(datadir.path)
     try:
-        while await parts.disks.call(lambda: next(steps, False) is None, WorkQueue.SLOW):
+        while await disks.call(lambda: next(steps, False) is None, WorkQueue.SLOW):
             pass
     except OSError as error:
         raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error

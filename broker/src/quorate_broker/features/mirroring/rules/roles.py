@@ -31,7 +31,7 @@ class Pair:
     """What the source has last said about its relation to this cluster."""
 
     peer: Peer | None = None
-    """The source's mirror of this cluster. An older version reports none."""
+    """The source's mirror of this cluster. A source need not report one."""
     is_followed: bool = False
     """Whether the source copies a topic from this cluster that the mirror selects."""
 

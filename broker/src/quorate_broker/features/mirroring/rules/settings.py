@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from quorate_broker.core.metadata.mirrors import is_local_setting
-from quorate_broker.core.metadata.records import FEATURE_LEVEL
-from quorate_broker.core.metadata.topics import schema_rules
 from quorate_broker.interfaces.client.configs import TopicSettings
 from quorate_broker.shared.config import topic_settings
 from quorate_broker.shared.config.definitions.topic_config import TOPIC_SETTINGS
@@ -36,9 +34,7 @@ class Carried(NamedTuple):
     dropped: dict[str, str]
 
 
-def carry(
-    source: TopicSettings, defaults: Mapping[str, str], feature_level: int = FEATURE_LEVEL
-) -> Carried:
+def carry(source: TopicSettings, defaults: Mapping[str, str]) -> Carried:
     """`defaults` has the values of a topic of this cluster that overrides nothing."""
     values = source.values | _translate_timestamps(source.values)
     found = Carried({}, {})
@@ -53,9 +49,7 @@ def carry(
             found.dropped[name] = "each cluster has its own value"
             continue
         try:
-            checked = topic_settings.check([(name, text)])
-            schema_rules.check_level(checked, feature_level)
-            found.kept.update(checked)
+            found.kept.update(topic_settings.check([(name, text)]))
         except KafkaError as error:
             found.dropped[name] = error.message or ""
         except topic_settings.BadTopicSetting as error:

@@ -2,5 +2,3 @@
 
 Read next: `service`.
 """
-
-METHOD = "mirror"

@@ -67,10 +67,10 @@ class MirrorController:
         self._late_writers = LateWriters(link.source)
         self._reviewing = asyncio.Lock()
         self._changed = asyncio.Event()
-        self._changed_ms = link.local.parts.clock.monotonic_ms()
+        self._changed_ms = link.local.clock.monotonic_ms()
 
     def topics_changed(self) -> None:
-        self._changed_ms = self.link.local.parts.clock.monotonic_ms()
+        self._changed_ms = self.link.local.clock.monotonic_ms()
         self._changed.set()
         self._changed = asyncio.Event()
 
@@ -117,7 +117,7 @@ class MirrorController:
 
     @property
     def _has_just_changed(self) -> bool:
-        return self.link.local.parts.clock.monotonic_ms() - self._changed_ms < HURRY_MS
+        return self.link.local.clock.monotonic_ms() - self._changed_ms < HURRY_MS
 
     async def _seal(self) -> None:
         link = self.link
@@ -139,7 +139,7 @@ class MirrorController:
         """Bring the topics and their states up to date. Return whether the source could be read."""
         link = self.link
         async with self._reviewing:
-            # An older version of Quorate looks like Kafka until it is upgraded.
+            # A source of Quorate that reports no roles counts as Kafka, until it is upgraded.
             if not link.mirror.is_quorate and await source_topics.reports_roles(link.source):
                 await link.local.store(link.name, [], replace(link.mirror, is_quorate=True))
             return await self._review()
@@ -164,7 +164,7 @@ class MirrorController:
         if link.findings.reason:
             log.info("Mirror %s can read its source again", link.name)
         link.findings.reason = link.findings.message = ""
-        now_ms = link.local.parts.clock.wall_ms()
+        now_ms = link.local.clock.wall_ms()
         changes = [
             (topic, transitions.review(topic, link.view, mirror, now_ms, link.pair.peer))
             for topic in known
@@ -220,7 +220,7 @@ class MirrorController:
                 await former_records.stop_incomplete(link, link.copying_topics())
                 await stopped_topics.watch_retention(link)
                 await stopped_topics.note_recovery(link)
-                if link.local.parts.clock.monotonic_ms() >= link.group_settings_due_ms:
+                if link.local.clock.monotonic_ms() >= link.group_settings_due_ms:
                     await group_settings.copy(link)
 
     async def copy_surroundings(self) -> None:

@@ -11,6 +11,8 @@ import collections
 import contextlib
 import uuid
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from random import Random
 from typing import NamedTuple
 
 from quorate_broker.core.metadata.image import Topic
@@ -25,8 +27,12 @@ from quorate_broker.features.mirroring.service.messages import ReadReplaced
 from quorate_broker.features.mirroring.source import connecting
 from quorate_broker.interfaces.client.fetch_session import Key
 from quorate_broker.interfaces.client.gateway import Gateway
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.feature_ports import BackupHolds
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import pacing, waiting
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import KafkaError
 
 LEAST_PAUSE_S = 0.01
@@ -45,21 +51,22 @@ class _Running(NamedTuple):
     task: asyncio.Task[None]
 
 
+@dataclass(eq=False, kw_only=True)
 class Copier:
     """A broker's part in copying records. `run` is the background task."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        stop: StopTopic,
-        is_disk_scarce: Callable[[], bool],
-        read_replaced: Callable[[ReadReplaced], Awaitable[bytes]],
-    ) -> None:
-        self._read_replaced = read_replaced
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    controller: Controller
+    replica_manager: ReplicaManager
+    holds: BackupHolds
+    stop: StopTopic
+    is_disk_scarce: Callable[[], bool]
+    read_replaced: Callable[[ReadReplaced], Awaitable[bytes]]
+
+    def __post_init__(self) -> None:
         self._reuse_turns = asyncio.Semaphore(PARALLEL_REUSES)
-        self._parts = parts
-        self._stop = stop
-        self._is_disk_scarce = is_disk_scarce
         self._targets: dict[Place, Target] = {}
         self._links: dict[str, _Running] = {}
         self._stopping: set[uuid.UUID] = set()
@@ -69,7 +76,7 @@ class Copier:
         """The targets that `_follow_starts` has yet to finish. It runs while there are any."""
 
     def metadata_changed(self) -> None:
-        topics = self._parts.controller.image.topics_by_id
+        topics = self.controller.image.topics_by_id
         for (topic_id, _), target in self._targets.items():
             topic = topics.get(topic_id)
             if topic is None or topic.mirror is None or not topic.mirror.is_copying:
@@ -82,8 +89,8 @@ class Copier:
 
     def progress(self, topic_id: uuid.UUID, index: int) -> Progress | None:
         """Return None unless this broker leads the partition, and the topic has a mirror."""
-        topic = self._parts.controller.image.topics_by_id.get(topic_id)
-        partition = self._parts.replica_manager.get(topic_id, index)
+        topic = self.controller.image.topics_by_id.get(topic_id)
+        partition = self.replica_manager.get(topic_id, index)
         if topic is None or topic.mirror is None or partition is None or not partition.is_leader:
             return None
         target = self._targets.get((topic_id, index))
@@ -108,7 +115,7 @@ class Copier:
                 await waiting.at_most(timeout_s, self._triggered.wait())
 
     def _reconcile(self, tasks: asyncio.TaskGroup) -> None:
-        image = self._parts.controller.image
+        image = self.controller.image
         self._is_aligned = True
         targets: dict[Place, Target] = {}
         by_mirror: dict[str, list[Target]] = {}
@@ -147,7 +154,7 @@ class Copier:
 
     async def _reuse(self, target: Target, found: Reuse, index: int) -> None:
         def read(offset: int) -> Awaitable[bytes]:
-            return self._read_replaced(ReadReplaced(uuid.UUID(found.topic_id), index, offset))
+            return self.read_replaced(ReadReplaced(uuid.UUID(found.topic_id), index, offset))
 
         async with self._reuse_turns:
             await reuse.fill(target, found.starts[index], found.ends[index], read)
@@ -160,15 +167,17 @@ class Copier:
             target.reusing.add_done_callback(lambda _: self._triggered.set())
 
     async def _rebuild(self, target: Target, found: Rebuild, index: int) -> None:
-        image = self._parts.controller.image
+        image = self.controller.image
         offsets = range(found.starts[index], found.ends[index])
         old_id = uuid.UUID(found.topic_id)
 
         def read(offset: int) -> Awaitable[bytes]:
             new = image.topics.get(target.key.topic)
-            is_cached = new is None or new.effective_config(self._parts.settings).write_caching
+            is_cached = (
+                new is None or new.effective_config(self.dynamic_config.current).write_caching
+            )
             stored_end = 0 if is_cached else target.partition.state.high_watermark
-            return self._read_replaced(ReadReplaced(old_id, index, offset, True, stored_end))
+            return self.read_replaced(ReadReplaced(old_id, index, offset, True, stored_end))
 
         while target.is_active and old_id in image.topics_by_id:
             async with self._reuse_turns:
@@ -183,7 +192,7 @@ class Copier:
         tasks: asyncio.TaskGroup,
     ) -> None:
         """A broker's share of a throttle is its share of the mirror's `partitions`."""
-        image = self._parts.controller.image
+        image = self.controller.image
         for name, running in tuple(self._links.items()):
             if name not in by_mirror or running.source != image.mirrors[name].spec.source:
                 self._links.pop(name).task.cancel()
@@ -198,9 +207,9 @@ class Copier:
     def _align(self, topic: Topic, mirror: TopicMirror) -> dict[int, Partition]:
         """Return the partitions that this broker leads, and whose logs match the topic's state."""
         led = {}
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         for index in range(len(topic.partitions)):
-            partition = self._parts.replica_manager.peek(topic.id, index)
+            partition = self.replica_manager.peek(topic.id, index)
             if partition is None or not partition.is_leader:
                 continue
             if not fence.is_aligned(partition, mirror):
@@ -214,7 +223,7 @@ class Copier:
     def _update_targets(
         self, topic: Topic, source_id: uuid.UUID, led: dict[int, Partition]
     ) -> list[Target]:
-        current = rules.of_topic(topic, self._parts.settings)
+        current = rules.of_topic(topic, self.dynamic_config.current)
         targets = []
         for index, partition in led.items():
             key = Key(topic.name, source_id, index)
@@ -225,7 +234,7 @@ class Copier:
                 or target.is_dropped
                 or not target.copy.is_current
             ):
-                target = Target(partition, key, current, self._parts.clock)
+                target = Target(partition, key, current, self.clock)
             target.copy.rules = current
             if target.is_verified and target.may_change:
                 self._maintain(target)
@@ -252,25 +261,25 @@ class Copier:
         if not self._may_delete(target):
             return
         copy = target.copy
-        parts = self._parts
         deletion = await target.partition.search(copy.examine_deletion())
         if self._may_delete(target):
-            delay_ms = copy.rules.limit_delay_ms(parts.settings.mirror_log_start_delay_ms)
-            delay_ms = 0 if self._is_disk_scarce() else delay_ms
+            delay_ms = copy.rules.limit_delay_ms(
+                self.dynamic_config.current.mirror_log_start_delay_ms
+            )
+            delay_ms = 0 if self.is_disk_scarce() else delay_ms
             with target.guarded(is_quiet=True):
-                copy.follow_start(deletion, delay_ms, parts.clock.expiry_ms())
+                copy.follow_start(deletion, delay_ms, self.clock.expiry_ms())
 
     def _may_delete(self, target: Target) -> bool:
-        is_pinned = target.partition.group in self._parts.backups.pinned_logs
+        is_pinned = target.partition.group in self.holds.pinned_logs
         return target.is_verified and target.may_change and not is_pinned
 
     def _find_link(self, mirror: Mirror, tasks: asyncio.TaskGroup) -> Link:
         source = mirror.spec.source
-        parts = self._parts
 
         def connect() -> Gateway:
-            transport = connecting.open_source(source, mirror.source_cluster_id, parts.random)
-            return Gateway(transport, parts.clock)
+            transport = connecting.open_source(source, mirror.source_cluster_id, self.random)
+            return Gateway(transport, self.clock)
 
         if mirror.name not in self._links:
             link = Link(connect, self._triggered.set)
@@ -280,7 +289,7 @@ class Copier:
 
     async def _stop_topic(self, topic: Topic, target: Target, failure: CannotCopy) -> None:
         with contextlib.suppress(KafkaError):
-            await self._stop(topic, failure.reason, f"partition {target.key.number}: {failure}")
+            await self.stop(topic, failure.reason, f"partition {target.key.number}: {failure}")
         await asyncio.sleep(UPKEEP_S)
         target.is_dropped = True  # if the topic is still copied, the checks run again
         self._stopping.discard(topic.id)

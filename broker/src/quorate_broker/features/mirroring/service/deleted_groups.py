@@ -10,7 +10,6 @@ import uuid
 from collections.abc import Collection, Iterable, Sequence
 
 from quorate_broker.core.groups import mirrored_offsets
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.features.mirroring.rules import selection
 from quorate_broker.features.mirroring.rules.transitions import follows_offsets, state_of
@@ -19,9 +18,12 @@ from quorate_broker.features.mirroring.service.link import Link
 from quorate_broker.features.mirroring.source import source_groups
 from quorate_broker.interfaces.client import configs
 from quorate_broker.interfaces.client.offsets import list_groups_on
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.context import NodeContext
 
 ListedReaders = list[tuple[int, list[tuple[str, uuid.UUID]]]]
+
+LIST_READERS = Method[messages.ListReaders, ListedReaders](messages.REQUESTS.name)
 
 
 class Readers:
@@ -36,10 +38,10 @@ class Readers:
         copying = [one for one in topics if follows_offsets(state_of(one))]
         self._topics = {}
         found = dict[str, set[uuid.UUID]]()
-        if not copying or link.local.image.feature_level < records.MIRRORED_DELETIONS:
+        if not copying:
             return
         request = messages.ListReaders([one.id for one in copying])
-        for name, topic_id in await link.local.ask_coordinators(request, ListedReaders):
+        for name, topic_id in await link.local.ask_coordinators(LIST_READERS, request):
             found.setdefault(name, set()).add(topic_id)
         names: Collection[str] = [n for n in found if selection.selects_group(link.mirror.spec, n)]
         if link.mirror.is_quorate and any(state_of(one).was_primary for one in copying):

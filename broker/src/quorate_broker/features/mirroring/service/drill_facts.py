@@ -16,11 +16,14 @@ from quorate_broker.core.metadata.image import Image, Topic
 from quorate_broker.features.mirroring.rules.transitions import state_of
 from quorate_broker.features.mirroring.service import messages
 from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.shared.errors import KafkaError
 
 SPARE_SEGMENTS = 2
 """A partition that is being rebuilt has at most this many segments in both of its logs."""
+
+MEASURE_REBUILD = Method[messages.MeasureRebuild, int](messages.REQUESTS.name)
 
 
 def take_fingerprints(image: Image) -> dict[str, str]:
@@ -50,7 +53,7 @@ async def find_missing_room(local: LocalCluster, topics: Sequence[Topic]) -> dic
 
     async def ask(node_id: int) -> None:
         with contextlib.suppress(KafkaError):
-            missing[node_id] = await local.ask(node_id, request, int)
+            missing[node_id] = await local.ask(node_id, MEASURE_REBUILD, request)
 
     brokers = {member.node_id for t in topics for one in t.partitions for member in one.wanted}
     await asyncio.gather(*map(ask, sorted(brokers)))

@@ -14,9 +14,13 @@ from quorate_broker.features.mirroring.rules.transitions import state_of
 from quorate_broker.features.mirroring.service import messages
 from quorate_broker.features.mirroring.service.group_offsets import require_metadata
 from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.context import NodeContext
 
 Groups = list[tuple[int, list[tuple[str, bool]]]]
+
+MOVE_OFFSETS = Method[messages.MoveDrillOffsets, Groups](messages.REQUESTS.name)
+LIST_GROUPS = Method[messages.ListDrillGroups, Groups](messages.REQUESTS.name)
 
 
 async def move(
@@ -26,13 +30,13 @@ async def move(
     named = {one.name: one.id for one in topics}
     if named or step == "forget":
         request = messages.MoveDrillOffsets(step, named, local.image.version)
-        await local.ask_coordinators(request, Groups)
+        await local.ask_coordinators(MOVE_OFFSETS, request)
 
 
 async def list_groups(local: LocalCluster, topics: Iterable[Topic]) -> dict[str, bool]:
     """Return whether each group of a drill has members that read its topics. Raises KafkaError."""
     request = messages.ListDrillGroups({one.name: one.id for one in topics})
-    return dict(await local.ask_coordinators(request, Groups))
+    return dict(await local.ask_coordinators(LIST_GROUPS, request))
 
 
 # -- on the coordinators

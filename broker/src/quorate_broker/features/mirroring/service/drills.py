@@ -131,8 +131,7 @@ async def _put_back(link: Link, unchanged: Sequence[Topic]) -> None:
     done = {one.id for one in unchanged}
     undecided = (one for one in _list_ending(link, State.DEMOTING) if one.id not in done)
     if any(
-        t.effective_config(local.parts.settings).errors_deadletterqueue_group_enable
-        for t in undecided
+        t.effective_config(local.settings).errors_deadletterqueue_group_enable for t in undecided
     ):
         return  # the state of a share group names its dead-letter topic by its final id
     copies = [t for t in _list_ending(link, State.MIRRORING) if state_of(t).has_offsets_beneath]
@@ -144,7 +143,7 @@ async def _put_back(link: Link, unchanged: Sequence[Topic]) -> None:
         assert state.beneath is not None
         if topic.id in done:
             settings.append(commands.ConfigChange(topic.name, state.beneath.config, replace=True))
-            changes.append((topic, drills.finish_unchanged(state, local.parts.clock.wall_ms())))
+            changes.append((topic, drills.finish_unchanged(state, local.clock.wall_ms())))
         else:
             beneath = replace(state.beneath, has_offsets_back=True)
             changes.append((topic, replace(state, beneath=beneath)))

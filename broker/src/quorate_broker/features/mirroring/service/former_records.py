@@ -34,7 +34,7 @@ async def stop_incomplete(link: Link, topics: Sequence[Topic]) -> str:
         own = reports[topic.name]
         source = sources[topic.name]
         current = link.local.image.topics.get(topic.name, topic)
-        limits = rules.of_topic(current, link.local.parts.settings)
+        limits = rules.of_topic(current, link.local.settings)
         if not promotion.find_deleted_here(own, kept := starts[topic.name], limits.retention_bytes):
             continue
         if limits.retention_ms >= 0:
@@ -51,5 +51,5 @@ async def _read_unexpired(
     link: Link, name: str, source: SourceTopic, retention_ms: int
 ) -> tuple[int, ...]:
     """Return the offsets of the source's first records that have not expired."""
-    young_ms = max(0, link.local.parts.clock.wall_ms() + MAX_CLOCK_SKEW_MS - retention_ms)
+    young_ms = max(0, link.local.clock.wall_ms() + MAX_CLOCK_SKEW_MS - retention_ms)
     return (await source_topics.read_ends(link.source, {name: source}, young_ms))[name]

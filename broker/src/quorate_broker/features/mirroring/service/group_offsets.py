@@ -35,12 +35,16 @@ from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
 from quorate_broker.features.mirroring.source import source_groups, source_topics
 from quorate_broker.features.mirroring.source.source_groups import GROUPS_PER_REQUEST, SourceGroups
 from quorate_broker.interfaces.client.offsets import list_groups_on
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.coordinators.groups import OFFSETS_TOPIC
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 Commit = tuple[uuid.UUID, int, int, str]
 Lowered = list[tuple[int, list[tuple[records.OffsetKey, int]]]]
+
+STORE_OFFSETS = Method[messages.StoreOffsets, list[str]](messages.REQUESTS.name)
+LOWER_OFFSETS = Method[messages.LowerOffsets, Lowered](messages.REQUESTS.name)
 
 
 @dataclass(slots=True)
@@ -286,7 +290,7 @@ async def _send(local: LocalCluster, request: messages.StoreOffsets) -> set[str]
         pages = {name: request.pages[name] for name in names if name in request.pages}
         return replace(request, groups={name: request.groups[name] for name in names}, pages=pages)
 
-    asked = (local.ask(node_id, select(names), list[str]) for node_id, names in led.items())
+    asked = (local.ask(node_id, STORE_OFFSETS, select(names)) for node_id, names in led.items())
     behind: set[str] = set()
     # All requests end before the next round begins, even if one of them fails.
     for answer in await asyncio.gather(*asked, return_exceptions=True):
@@ -304,7 +308,7 @@ async def lower(
         return {}
     request = messages.LowerOffsets(ends, validate_only, local.image.version)
     losses: dict[str, list[Loss]] = {}
-    for key, offset in sorted(await local.ask_coordinators(request, Lowered)):
+    for key, offset in sorted(await local.ask_coordinators(LOWER_OFFSETS, request)):
         message = (
             f"group {key.group_id[:255]!r} was set back from offset {offset} to the end of the copy"
         )

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 
 from msgspec.structs import replace
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.mirrors import REVOKED_KEY
 from quorate_broker.features.mirroring.rules import group_settings, selection
 from quorate_broker.features.mirroring.rules.group_settings import ByGroup
@@ -23,7 +23,7 @@ from quorate_broker.shared.errors import KafkaError
 async def copy(link: Link) -> str:
     """Copy the settings once. Return the reason if that fails, and otherwise an empty string."""
     is_wanted = link.mirror.spec.groups and any(follows_offsets(state_of(t)) for t in link.topics())
-    if not is_wanted or link.local.image.feature_level < records.WHOLE_COPIES:
+    if not is_wanted:
         return ""
     try:
         link.findings.warnings["group settings"] = await _copy(link)
@@ -95,7 +95,7 @@ async def _list_in_use(local: LocalCluster) -> set[str]:
     request = messages.ListReaders(list(topics))
     own = set()
     following = set()
-    for name, topic_id in await local.ask_coordinators(request, deleted_groups.ListedReaders):
+    for name, topic_id in await local.ask_coordinators(deleted_groups.LIST_READERS, request):
         topic = topics[topic_id]
         if topic.is_writable and not topic.hides_source:
             own.add(name)

@@ -7,11 +7,10 @@ import contextlib
 import itertools
 import logging
 import uuid
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-import msgspec
 from msgspec.structs import replace
 
 from quorate_broker.core.groups import placement
@@ -22,16 +21,20 @@ from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.transaction_table import NONE_OPEN
 from quorate_broker.features.mirroring.rules.progress import Progress
 from quorate_broker.features.mirroring.rules.promotion import Report, Reports
-from quorate_broker.features.mirroring.service import METHOD, messages
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.features.mirroring.service import messages
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.coordinators.groups import OFFSETS_TOPIC
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas import interrupted_transactions
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig, Settings
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.mirroring.local_cluster")
 
+Q = TypeVar("Q")
 R = TypeVar("R")
 TIMEOUT_MS = 2_000
 MAX_ABORTS = 10_000
@@ -40,19 +43,28 @@ Changes = list[tuple[Topic, TopicMirror]]
 """Topics as they were read, each with its next state."""
 LedReports = list[tuple[uuid.UUID, int, Report]]
 
+INSPECT = Method[messages.Inspect, LedReports](messages.REQUESTS.name)
 
-@dataclass(frozen=True, slots=True)
+
+@dataclass(eq=False, kw_only=True)
 class LocalCluster:
     """The asynchronous methods raise KafkaError."""
 
-    parts: BrokerComponents
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    peers: Peers
+    calls: Calls
+    controller: Controller
     context: NodeContext
-    serve: Callable[[bytes], Awaitable[bytes]]
     find_progress: Callable[[uuid.UUID, int], Progress | None]
 
     @property
+    def settings(self) -> Settings:
+        return self.dynamic_config.current
+
+    @property
     def image(self) -> Image:
-        return self.parts.controller.image
+        return self.controller.image
 
     def topics_of(self, name: str, *states: State) -> list[Topic]:
         """Return the topics of a mirror: all of them, or those in the given states."""
@@ -66,8 +78,8 @@ class LocalCluster:
 
     async def command(self, command: commands.Command[R]) -> R:
         """Run a metadata command. On the cluster leader, the image then has its result."""
-        controller = self.parts.controller
-        reply = await controller.command(command, self.parts.peers)
+        controller = self.controller
+        reply = await controller.command(command, self.peers)
         await controller.reach(controller.partition.state.high_watermark)
         return reply
 
@@ -88,29 +100,23 @@ class LocalCluster:
             _log_change(topic, state)
 
     async def ask(
-        self, node_id: int, request: messages.Request, reply: type[R], timeout_ms: int = TIMEOUT_MS
+        self, node_id: int, method: Method[Q, R], request: Q, timeout_ms: int = TIMEOUT_MS
     ) -> R:
-        body = msgspec.msgpack.encode(request)
         if node_id == -1:
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, "a leader is being elected")
         try:
-            if node_id == self.context.me:
-                answer = await self.serve(body)
-            else:
-                answer = await self.parts.peers.request(node_id, METHOD, body, (), timeout_ms)
-        except (PeerLost, TimeoutError):
-            raise KafkaError(
-                ErrorCode.NOT_CONTROLLER, f"broker {node_id} does not answer"
-            ) from None
-        return msgspec.msgpack.decode(answer, type=reply)
+            return await self.calls.ask(node_id, method, request, timeout_ms=timeout_ms)
+        except (NoResponse, TimeoutError):  # this broker's own handler may time out
+            message = f"broker {node_id} does not answer"
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, message) from None
 
     async def ask_coordinators(
-        self, request: messages.Request, reply: type[list[tuple[int, list[R]]]]
+        self, method: Method[Q, list[tuple[int, list[R]]]], request: Q
     ) -> list[R]:
         """Return the rows of all group coordinators. Each one replies with its partition too."""
         if (topic := self.image.topics.get(OFFSETS_TOPIC)) is None:
             return []
-        asked = (self.ask(one, request, reply) for one in self.leaders_of([topic]))
+        asked = (self.ask(one, method, request) for one in self.leaders_of([topic]))
         found = dict(row for rows in await asyncio.gather(*asked) for row in rows)
         if len(found) < len(topic.partitions):
             message = "a group coordinator is being elected"
@@ -139,7 +145,8 @@ class LocalCluster:
 
         async def ask(node_id: int) -> None:
             with contextlib.suppress(KafkaError):
-                rows.extend(await self.ask(node_id, request, LedReports))
+                reports = await self.ask(node_id, INSPECT, request)
+                rows.extend(reports)
 
         await asyncio.gather(*map(ask, self.leaders_of(topics)))
         newest = {row[:2]: row[2] for row in sorted(rows, key=lambda row: row[2].term)}

@@ -8,7 +8,8 @@ from typing import Literal
 import msgspec
 
 from quorate_broker.core.metadata.mirrors import MirrorSpec
-from quorate_broker.features.mirroring.rules.shapes import Action, Verb
+from quorate_broker.features.mirroring.rules.shapes import Action, MirrorStatus, Verb
+from quorate_broker.interfaces.net.peers.calls import Method
 
 
 class Put(msgspec.Struct, frozen=True, tag="put-mirror"):
@@ -30,7 +31,7 @@ class Describe(msgspec.Struct, frozen=True, tag="describe-mirror"):
     name: str
     has_partitions: bool = False
     plan: Act | None = None
-    """Also return the plan of this request. An older broker returns none."""
+    """Also return the plan of this request."""
 
 
 class Inspect(msgspec.Struct, frozen=True, tag="inspect-mirrored"):
@@ -111,3 +112,9 @@ CoordinatorRequest = (
     StoreOffsets | ListReaders | LowerOffsets | ListChecksums | ListDrillGroups | MoveDrillOffsets
 )
 Request = UserRequest | Inspect | CoordinatorRequest | ReadReplaced | MeasureRebuild
+
+
+REQUESTS = Method[Request, object]("mirror")
+"""The call as a broker serves it. Each sender declares its request with its type of response."""
+ASK_LEADER = Method[Put | Act | Describe, MirrorStatus](REQUESTS.name)
+DELETE = Method[Delete, bool](REQUESTS.name)

@@ -42,9 +42,9 @@ REBUILT = (
 
 
 async def store_histories(link: Link) -> None:
-    """Store the history of each topic whose state an older version has written."""
+    """Store a history for each topic whose stored state has none."""
     image = link.local.image
-    now_ms = link.local.parts.clock.wall_ms()
+    now_ms = link.local.clock.wall_ms()
     changes = []
     for topic in link.topics():
         if not (state := state_of(topic)).history:

@@ -41,7 +41,7 @@ class Promoter:
         link = self._link
         waiting = [one for one in link.topics() if state_of(one).promotion]
         ends = await link.read_ends(waiting)
-        now_ms = link.local.parts.clock.monotonic_ms()
+        now_ms = link.local.clock.monotonic_ms()
         self._since_ms = {key: self._since_ms.get(key, now_ms) for key in ends.items()}
         reports = await link.local.inspect(waiting)
         for number in sorted({state_of(one).promotion for one in waiting}):

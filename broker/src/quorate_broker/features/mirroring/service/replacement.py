@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import asyncio
 import uuid
+from typing import Annotated
 
 from msgspec.structs import replace
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import Reuse, State
 from quorate_broker.core.metadata.topics.deleted_topics import MAX_NAME
@@ -26,6 +27,7 @@ from quorate_broker.features.mirroring.service.link import Link
 from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
 from quorate_broker.features.mirroring.source import source_topics
 from quorate_broker.interfaces.client.offsets import EARLIEST
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -38,6 +40,10 @@ _PERMANENT = (
     ErrorCode.REPLICA_NOT_AVAILABLE,
     ErrorCode.TOPIC_ALREADY_EXISTS,
     ErrorCode.INVALID_TOPIC_EXCEPTION,
+)
+
+READ_REPLACED = Method[messages.ReadReplaced, Annotated[bytes, "wrapped in MessagePack"]](
+    messages.REQUESTS.name
 )
 
 
@@ -59,9 +65,7 @@ def _list_given_up(link: Link) -> list[Topic]:
 
 
 async def _note_shared(link: Link, topics: list[Topic]) -> None:
-    if link.local.image.feature_level < records.MIRROR_REUSE:
-        return
-    settings = link.local.parts.settings
+    settings = link.local.settings
     found = {}
     plain = [one for one in topics if not one.effective_config(settings).compacts]
     sources = {one.name: source for one in plain if (source := link.view.topics.get(one.name))}
@@ -122,7 +126,7 @@ async def read(local: LocalCluster, request: messages.ReadReplaced) -> bytes:
     if request.topic_id not in local.image.topics_by_id:
         return b""
     leader = local.context.leader(request.topic_id, request.index)
-    return await local.ask(leader.leader_id, request, bytes)
+    return await local.ask(leader.leader_id, READ_REPLACED, request)
 
 
 def _is_worth_releasing(

@@ -47,7 +47,7 @@ class SchemaCopier:
         self._link = link
         self._local = local
         self._source = link.mirror.spec.source.schema_registry
-        self._clock = link.local.parts.clock
+        self._clock = link.local.clock
         self._wanted = asyncio.Event()
         self._problems: list[str] = []
         self._read_ms: int | None = None

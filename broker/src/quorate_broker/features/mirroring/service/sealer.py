@@ -56,7 +56,7 @@ async def advance(link: Link) -> None:
             continue
         if state.state is State.DEMOTING:
             demoted = state.enter(State.DEMOTED)
-            now_ms = link.local.parts.clock.wall_ms()
+            now_ms = link.local.clock.wall_ms()
             aborts_from = tuple(one.end - one.last_aborts for one in known)
             demoted = replace(
                 demoted, demoted_ends=ends, demoted_ms=now_ms, aborts_from=aborts_from
@@ -90,7 +90,7 @@ def _open(state: TopicMirror) -> TopicMirror:
 
 def _record_ends(link: Link, topic: Topic, reports: list[Report]) -> TopicMirror:
     own = Writer(link.local.image.cluster_id, str(topic.id), raises=topic.raises.count)
-    return promotion.record_ends(state_of(topic), reports, own, link.local.parts.clock.wall_ms())
+    return promotion.record_ends(state_of(topic), reports, own, link.local.clock.wall_ms())
 
 
 async def read_source_offsets(

@@ -8,15 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from random import Random
 from typing import TypeVar
 
-import msgspec
-
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import MirrorSpec, Reason, Source
-from quorate_broker.core.metadata.state_machine import require
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.features.mirroring.rules import actions, transitions
 from quorate_broker.features.mirroring.rules.shapes import (
@@ -44,10 +40,11 @@ from quorate_broker.features.mirroring.service.schemas import LocalRegistry
 from quorate_broker.features.mirroring.service.user_requests import UserRequests
 from quorate_broker.features.mirroring.source import connecting
 from quorate_broker.interfaces.client.gateway import Gateway
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
+Q = TypeVar("Q")
 R = TypeVar("R")
 
 TIMEOUT_MS = 15_000
@@ -57,7 +54,6 @@ _RETRIED = (
     ErrorCode.LEADER_NOT_AVAILABLE,
     ErrorCode.INVALID_UPDATE_VERSION,
 )
-_REQUESTS: msgspec.msgpack.Decoder[messages.Request] = msgspec.msgpack.Decoder(messages.Request)
 
 
 class _Unusable:
@@ -73,20 +69,22 @@ class _Unusable:
         """There is no connection to close."""
 
 
+async def stop_topic(local: LocalCluster, topic: Topic, reason: Reason, message: str) -> None:
+    """Store that the copy of a topic has failed. Raises KafkaError."""
+    state = state_of(topic)
+    await local.store(state.name, [(topic, transitions.fail(state, reason, message))])
+
+
 class MirrorService:
     """Implements `mirroring.rules.shapes.Mirrors`. The asynchronous methods raise KafkaError."""
 
     def __init__(
-        self,
-        parts: BrokerComponents,
-        context: NodeContext,
-        is_disk_scarce: Callable[[], bool],
-        registry: LocalRegistry,
+        self, local: LocalCluster, copier: Copier, random: Random, registry: LocalRegistry
     ) -> None:
+        self.local = local
+        self.copier = copier
+        self._random = random
         self._registry = registry
-        self._parts = parts
-        self.copier = Copier(parts, self._stop_topic, is_disk_scarce, self._read_replaced)
-        self.local = LocalCluster(parts, context, self.serve, self.copier.progress)
         self._user_requests = UserRequests(self.local, self._connect, self._find_controller)
         self._controllers: dict[tuple[str, Source, str], MirrorController] = {}
         self._topics_version = -1
@@ -102,7 +100,7 @@ class MirrorService:
 
     def leadership_changed(self, partition: Partition) -> None:
         self.copier.leadership_changed(partition)
-        if partition is self._parts.controller.partition:
+        if partition is self.local.controller.partition:
             self._changed.set()
 
     def skipped(self) -> dict[str, list[SkippedTopic]]:
@@ -137,7 +135,7 @@ class MirrorService:
 
     @property
     def _leads(self) -> bool:
-        return self._parts.controller.leads and self._parts.controller.partition.is_leader
+        return self.local.controller.leads and self.local.controller.partition.is_leader
 
     def _find_controller(self, name: str) -> MirrorController:
         find_mirror(self.local, name)
@@ -149,59 +147,48 @@ class MirrorService:
 
     def _connect(self, source: Source, cluster_id: str) -> Gateway:
         try:
-            transport = connecting.open_source(source, cluster_id, self._parts.random)
+            transport = connecting.open_source(source, cluster_id, self._random)
         except ValueError as error:
             transport = _Unusable(str(error))
-        return Gateway(transport, self._parts.clock)
+        return Gateway(transport, self.local.clock)
 
-    async def _stop_topic(self, topic: Topic, reason: Reason, message: str) -> None:
-        state = state_of(topic)
-        await self.local.store(state.name, [(topic, transitions.fail(state, reason, message))])
-
-    async def _read_replaced(self, request: messages.ReadReplaced) -> bytes:
-        return await replacement.read(self.local, request)
-
-    async def serve(self, body: bytes) -> bytes:
+    async def serve(self, request: messages.Request) -> object:
         """Serve a request of another broker, or of this one."""
-        reply: object
-        match request := _REQUESTS.decode(body):
+        match request:
             case messages.Inspect():
-                reply = self.local.report(request)
+                return self.local.report(request)
             case _ if isinstance(request, messages.CoordinatorRequest):
-                reply = await _serve_on_coordinators(self.local.context, request)
+                return await _serve_on_coordinators(self.local.context, request)
             case messages.ReadReplaced():
-                reply = await replacement.read_here(self.local.context, request)
+                return await replacement.read_here(self.local.context, request)
             case messages.MeasureRebuild():
-                reply = drill_facts.measure_here(self.local.context, request)
-            case _ if self._leads and self._parts.controller.caught_up:
-                reply = await self._user_requests.serve(request)
+                return drill_facts.measure_here(self.local.context, request)
+            case _ if self._leads and self.local.controller.caught_up:
+                return await self._user_requests.serve(request)
             case _:
                 raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster has no leader")
-        return msgspec.msgpack.encode(reply)
 
     # -- the requests of users
 
     async def put(self, name: str, spec: MirrorSpec) -> MirrorStatus:
         actions.check_spec(name, spec)
-        if spec.source.oauth or spec.source.aws or spec.source.schema_registry:
-            require(self.local.image, records.HOSTED_MIRRORS)
-        return await self._ask_leader(messages.Put(name, spec), MirrorStatus)
+        return await self._ask_leader(messages.ASK_LEADER, messages.Put(name, spec))
 
     async def act(self, name: str, verb: Verb, action: Action) -> MirrorStatus:
-        return await self._ask_leader(_make_request(name, verb, action), MirrorStatus)
+        return await self._ask_leader(messages.ASK_LEADER, _make_request(name, verb, action))
 
     async def plan(self, name: str, verb: Verb, action: Action) -> Plan:
         request = messages.Describe(name, plan=_make_request(name, verb, action))
-        if (found := (await self._ask_leader(request, MirrorStatus)).plan) is None:
-            message = "the cluster leader has an older version, which makes no plans"
+        if (found := (await self._ask_leader(messages.ASK_LEADER, request)).plan) is None:
+            message = "the cluster leader has returned no plan"
             raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, message)
         return found
 
     async def delete(self, name: str) -> None:
-        await self._ask_leader(messages.Delete(name), bool)
+        await self._ask_leader(messages.DELETE, messages.Delete(name))
 
     async def status(self, name: str, partitions: bool = False) -> MirrorStatus:
-        return await self._ask_leader(messages.Describe(name, partitions), MirrorStatus)
+        return await self._ask_leader(messages.ASK_LEADER, messages.Describe(name, partitions))
 
     async def statuses(self) -> list[MirrorStatus]:
         found = []
@@ -213,14 +200,13 @@ class MirrorService:
                     raise
         return found
 
-    async def _ask_leader(self, request: messages.UserRequest, reply: type[R]) -> R:
-        require(self.local.image, records.MIRRORING)
-        clock = self._parts.clock
-        controller = self._parts.controller
+    async def _ask_leader(self, method: Method[Q, R], request: Q) -> R:
+        clock = self.local.clock
+        controller = self.local.controller
         deadline_ms = clock.monotonic_ms() + TIMEOUT_MS
         while True:
             try:
-                return await self.local.ask(controller.leader_id, request, reply, TIMEOUT_MS)
+                return await self.local.ask(controller.leader_id, method, request, TIMEOUT_MS)
             except KafkaError as error:
                 if error.code not in _RETRIED:
                     raise

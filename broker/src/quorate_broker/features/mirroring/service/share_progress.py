@@ -12,20 +12,21 @@ from collections.abc import Sequence
 from quorate_broker.core.groups import drill_offsets
 from quorate_broker.core.groups.share import copied_states
 from quorate_broker.core.groups.share.copied_states import KnownPages
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.features.mirroring.service import messages
 from quorate_broker.features.mirroring.service.link import Link
 from quorate_broker.features.mirroring.source import source_groups
 from quorate_broker.features.mirroring.source.source_groups import GroupOffset, SourceGroups
+from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.shared.errors import ErrorCode, KafkaError
+
+LIST_CHECKSUMS = Method[messages.ListChecksums, list[dict[int, int]]](messages.REQUESTS.name)
 
 
 async def add_states(link: Link, node_id: int, names: Sequence[str], found: SourceGroups) -> None:
     """Replace the start offsets of these groups with their states. Raises KafkaError."""
-    is_possible = link.mirror.is_quorate and link.local.image.feature_level >= records.WHOLE_COPIES
-    wanted = [one for one in names if is_possible and one not in found.problems]
+    wanted = [one for one in names if link.mirror.is_quorate and one not in found.problems]
     states = await source_groups.read_states(link.source, node_id, wanted) if wanted else {}
     for name, group in states.items():
         found.offsets[name] = [GroupOffset(s.topic, s.partition, s.start, s.text) for s in group]
@@ -48,7 +49,7 @@ async def add_pages(link: Link, node_id: int, name: str, found: SourceGroups) ->
         return True
     request = messages.ListChecksums(name, [(place_of(topic), index) for topic, index in paged])
     coordinator = await link.local.find_coordinator(name)
-    listed = await link.local.ask(coordinator, request, list[dict[int, int]])
+    listed = await link.local.ask(coordinator, LIST_CHECKSUMS, request)
     known = [KnownPages(t.name, n, own) for (t, n), own in zip(paged, listed, strict=True)]
     asked = {(one.topic, one.partition) for one in known}
     states = (await source_groups.read_states(link.source, node_id, [name], known)).get(name)

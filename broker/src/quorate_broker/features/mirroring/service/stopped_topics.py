@@ -49,7 +49,7 @@ async def watch_retention(link: Link) -> None:
         state = state_of(topic)
         known_ms = state.least_delete_retention_ms
         if known_ms < 0:
-            known_ms = topic.effective_config(link.local.parts.settings).delete_retention_ms
+            known_ms = topic.effective_config(link.local.settings).delete_retention_ms
         if (least_ms := found.get(topic.name, known_ms)) < known_ms:
             changes.append((topic, replace(state, least_delete_retention_ms=least_ms)))
     await link.local.store(link.name, changes)

@@ -7,7 +7,7 @@ import contextlib
 import dataclasses
 from collections.abc import Sequence
 
-from quorate_broker.core.metadata import mirror_history, records
+from quorate_broker.core.metadata import mirror_history
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.features.mirroring.rules import promotion, roles, selection, status
@@ -71,11 +71,11 @@ def _read_metadata(link: Link, is_current: bool, usage: Usage | None, ends_drill
     own = [*link.topics(), *link.former_topics(), *(deleted if ends_drills else ())]
     ids = {one.id for one in own}
     others = [one for one in image.topics.values() if one.id not in ids]
-    settings = {one.name: one.effective_config(link.local.parts.settings) for one in own}
+    settings = {one.name: one.effective_config(link.local.settings) for one in own}
     return Facts(
         mirror=link.mirror,
         cluster_id=image.cluster_id,
-        now_ms=link.local.parts.clock.wall_ms(),
+        now_ms=link.local.clock.wall_ms(),
         own=own,
         view=link.view,
         others=others,
@@ -86,10 +86,9 @@ def _read_metadata(link: Link, is_current: bool, usage: Usage | None, ends_drill
         unreadable="" if is_current else link.findings.message or "it does not answer",
         tombstone_ms={n: one.delete_retention_ms for n, one in settings.items() if one.compacts},
         schema_problems=link.findings.warnings.get("schemas", ()),
-        may_delete=link.local.parts.settings.delete_topic_enable,
+        may_delete=link.local.settings.delete_topic_enable,
         number=image.version,
         usage=usage,
-        is_whole_copy=image.feature_level >= records.WHOLE_COPIES,
         group_settings=dict(image.group_configs),
         deleted_in_drill=deleted,
     )

@@ -68,7 +68,7 @@ async def add_topics(link: Link) -> None:
                 promotion=pending.promotion,
                 allows_writable_source=pending.allows_writable_source,
             )
-        config = settings.carry(found_settings[name], defaults, link.local.image.feature_level).kept
+        config = settings.carry(found_settings[name], defaults).kept
         created.append(commands.NewTopic(name, count, factor, config=config, mirror=state))
     problems |= await _create(link, created) if created else {}
     link.findings.skipped = [problems[name] for name in sorted(problems)]
@@ -234,9 +234,7 @@ async def copy_settings(link: Link, topics: Sequence[Topic]) -> list[str]:
         if topic.name not in found:
             warnings.append(f"topic {topic.name}: {NO_SETTINGS}")
             continue
-        wanted, dropped = settings.carry(
-            found[topic.name], defaults, link.local.image.feature_level
-        )
+        wanted, dropped = settings.carry(found[topic.name], defaults)
         warnings += [
             f"topic {topic.name}: {n} is not copied: {why}"
             for n, why in dropped.items()
@@ -273,7 +271,7 @@ async def copy_settings_beneath(link: Link) -> None:
 
 
 def _read_defaults(link: Link) -> dict[str, str]:
-    entries = config_entries.list_for_topic(link.local.parts.dynamic_config, {})
+    entries = config_entries.list_for_topic(link.local.dynamic_config, {})
     return {one.name: one.value for one in entries}
 
 

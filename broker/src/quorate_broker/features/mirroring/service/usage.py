@@ -30,7 +30,7 @@ async def read(link: Link, asks_source: bool) -> Usage:
     names = {t.id: t.name for t in local.image.topics.values() if not t.internal}
     try:
         request = messages.ListReaders(list(names))
-        for group, topic_id in await local.ask_coordinators(request, deleted_groups.ListedReaders):
+        for group, topic_id in await local.ask_coordinators(deleted_groups.LIST_READERS, request):
             readers.setdefault(group, set()).add(names[topic_id])
         if asks_source:
             listed = [group for _, group in await list_all_groups_once(link.source)]
@@ -50,7 +50,7 @@ async def read(link: Link, asks_source: bool) -> Usage:
         users,
         local.image.credentials.users,
         {one.principal for one in link.mirror.copied_acls},
-        bool(local.parts.settings.authorizer_class_name),
+        bool(local.settings.authorizer_class_name),
         unknown,
         source_groups={one.group_id for one in listed},
         unfollowed_groups=set(findings.unfollowed_groups),
@@ -72,7 +72,7 @@ async def _add_holdings(link: Link, usage: Usage) -> Usage:
 def _describe_local(link: Link, source: Holdings) -> Holdings:
     """Return what `holdings.read` would, with the values of the source's topic settings too."""
     image = link.local.image
-    config = link.local.parts.dynamic_config
+    config = link.local.dynamic_config
     topic_settings: Named = {}
     for name, theirs in source.named.get(inventory.TOPIC_SETTINGS.key, {}).items():
         own = image.topics[name].config if name in image.topics else {}

@@ -60,7 +60,7 @@ class UserRequests:
         has_partitions = isinstance(request, messages.Describe) and request.has_partitions
         own = [*link.topics(), *link.former_topics()]
         reports = await self.local.inspect(own)
-        trimmed = self.local.parts.settings.mirror_trimmed_topics
+        trimmed = self.local.settings.mirror_trimmed_topics
         described = [
             replace(
                 status.describe_topic(mirror, t, reports[t.name], link.findings, has_partitions),

@@ -149,7 +149,7 @@ async def read_offsets(
 async def read_states(
     gateway: Gateway, node_id: int, names: Sequence[str], known: Sequence[KnownPages] = ()
 ) -> dict[str, list[CopiedState]]:
-    """Read the whole state of share groups from Quorate. An older version returns no group."""
+    """Read the whole state of share groups from Quorate. A source that cannot returns none."""
     keys = [SHARE_KEY, *describe_configs.split_text(msgspec.json.encode(known).decode())]
     found = {}
     for result in await configs.describe(gateway, configs.GROUP, names, keys, node_id):

@@ -7,5 +7,3 @@ An instance lives in the memory of the node that created it. It holds positions 
 reads through the package `reading`. A node imports only `entry` until the first request. Read next:
 `calls`, then `service`.
 """
-
-PEER_METHOD = "proxy-consumer"

@@ -7,16 +7,18 @@ for a client that has presented a certificate. Read next: `proxy.consumers.forwa
 from __future__ import annotations
 
 import collections
+from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-import msgspec
 from starlette.datastructures import Headers
 from starlette.types import Scope
 
 from quorate_broker.core.security.principal import ANONYMOUS
 from quorate_broker.core.security.sasl import AuthenticationFailed
-from quorate_broker.features.proxy.consumers import PEER_METHOD, owners
+from quorate_broker.features.proxy.consumers import owners
 from quorate_broker.features.proxy.consumers.calls import Call, Reply
+from quorate_broker.features.proxy.consumers.forwarded import FORWARD, Forwarded
 from quorate_broker.features.proxy.consumers.forwarding import ABSENT, Unreachable, timeout_s
 from quorate_broker.features.proxy.consumers.service import Consumers
 from quorate_broker.features.proxy.payload import Refusal
@@ -26,11 +28,14 @@ from quorate_broker.features.proxy.schema_access import SchemaAccess
 from quorate_broker.features.registry.entry import Loader
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FIRST_ID
 from quorate_broker.interfaces.admin.http import access
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.feature import JoinedBroker
+from quorate_broker.interfaces.net.peers.calls import Calls
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.membership import proxy_addresses
+from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.replicas.forwarded_appends import Sender
 from quorate_broker.shared import lazy_imports
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import KafkaError
 
 if TYPE_CHECKING:
@@ -41,24 +46,28 @@ MAX_IN_FLIGHT = 128
 the brokers' own requests."""
 
 
-class Forwarded(msgspec.Struct, frozen=True):
-    sender: Sender
-    call: Call
-
-
+@dataclass(eq=False, kw_only=True)
 class LocalCluster:
-    """Implements `proxy.consumers.forwarding.Cluster`."""
+    """Implements `proxy.consumers.forwarding.Cluster`. `list_brokers` returns the other brokers
+    that are connected."""
 
-    def __init__(self, broker: JoinedBroker, reading: Reading) -> None:
-        self._parts = broker.parts
-        self._flanking_nodes = broker.flanking_nodes
-        self._budget = reading.fetcher.budget
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    calls: Calls
+    list_brokers: Callable[[], list[int]]
+    flanking_nodes: FlankingNodes
+    reading: Reading
+
+    def __post_init__(self) -> None:
+        self._budget = self.reading.fetcher.budget
         self._in_flight: collections.Counter[int] = collections.Counter()
         self._link: HttpLink | None = None
 
     async def others(self) -> dict[int, str]:
-        flanking = proxy_addresses.of_flanking(self._flanking_nodes.nodes(), self._parts.settings)
-        return dict.fromkeys(proxy_addresses.connected_brokers(self._parts), "") | flanking
+        flanking = proxy_addresses.of_flanking(
+            self.flanking_nodes.nodes(), self.dynamic_config.current
+        )
+        return dict.fromkeys(self.list_brokers(), "") | flanking
 
     async def send(self, node_id: int, address: str, call: Call, scope: Scope) -> Reply:
         client = access.client_of(scope)
@@ -72,8 +81,8 @@ class LocalCluster:
                 HttpLink,  # aiohttp is large
             )
 
-            truststore = self._parts.settings.ssl_truststore_location
-            self._link = HttpLink(truststore, self._budget, self._parts.clock)
+            truststore = self.dynamic_config.current.ssl_truststore_location
+            self._link = HttpLink(truststore, self._budget, self.clock)
         return await self._link.send(node_id, address, call, scope)
 
     async def close(self) -> None:
@@ -84,14 +93,12 @@ class LocalCluster:
         is_slow = not asked.call.is_immediate
         if is_slow and self._in_flight[node_id] >= MAX_IN_FLIGHT:
             raise Unreachable(node_id, f"{MAX_IN_FLIGHT} requests to it are in progress")
-        body = msgspec.msgpack.encode(asked)
         timeout_ms = int(timeout_s(asked.call) * 1000)
         slots = 1 if is_slow else 0
         self._in_flight[node_id] += slots
         try:
-            peers = self._parts.peers
-            answer = await peers.request(node_id, PEER_METHOD, body, (), timeout_ms)
-        except PeerLost as error:
+            return await self.calls.ask(node_id, FORWARD, asked, timeout_ms=timeout_ms)
+        except NoResponse as error:
             raise Unreachable(node_id, str(error)) from None
         except KafkaError as error:
             if error.code in proxy_addresses.NO_CONSUMERS:
@@ -99,17 +106,14 @@ class LocalCluster:
             raise Unreachable(node_id, error.message or error.code.name) from None
         finally:
             self._in_flight[node_id] -= slots
-        return msgspec.msgpack.decode(answer, type=Reply)
 
 
-async def serve(consumers: Consumers, registry: Loader, body: bytes) -> bytes:
+async def serve(consumers: Consumers, registry: Loader, asked: Forwarded) -> Reply:
     """Run a call from another broker, which has already admitted the client."""
-    asked = msgspec.msgpack.decode(body, type=Forwarded)
     client = asked.sender.client
     schemas = SchemaAccess(registry, lambda loader: loader.client_for(client))
     admitted = Access(consumers.reading.gateway(client), check=lambda: None, schemas=schemas)
     try:
-        reply = await consumers.registry.run(owners.owner_of(client), asked.call, admitted)
+        return await consumers.registry.run(owners.owner_of(client), asked.call, admitted)
     except AuthenticationFailed as failure:  # from a later request to the same instance
-        reply = Reply.refusing(Refusal(401, str(failure)))
-    return msgspec.msgpack.encode(reply)
+        return Reply.refusing(Refusal(401, str(failure)))

@@ -35,7 +35,7 @@ class Form(enum.StrEnum):
     MAPS_LAST = "maps_last"
     """Protobuf whose message indexes do not count the entry types of maps."""
     ROUNDED = "rounded"
-    """A JSON schema whose numbers are doubles, as earlier versions of Quorate stored it."""
+    """A JSON schema whose numbers are doubles, which is a form that `_schemas` may hold."""
 
 
 @dataclass(frozen=True, slots=True)

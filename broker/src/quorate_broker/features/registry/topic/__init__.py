@@ -3,6 +3,3 @@
 Any broker uses `log_client` to reach the `log_leader` on the broker that leads the partition. Both
 modules are imported on first use. Read next: `registry.store`.
 """
-
-METHOD = "schema-log"
-"""The name of the requests between brokers."""

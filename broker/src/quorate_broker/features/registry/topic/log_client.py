@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import logging
 from collections.abc import Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import TypeVar
 
 import msgspec
 
@@ -14,14 +18,18 @@ from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.records import Record
+from quorate_broker.features.registry import log_calls
 from quorate_broker.features.registry.errors import Code, RegistryError
-from quorate_broker.features.registry.store import Chunk, Position
-from quorate_broker.features.registry.topic import METHOD, log_leader
+from quorate_broker.features.registry.log_calls import Chunk, Position
 from quorate_broker.interfaces.kafka.error_messages import message_of
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import group_name
 from quorate_broker.shared import silence, waiting
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.schema_registry.log_client")
@@ -32,37 +40,45 @@ TOPIC_CONFIG = {
     "write.caching": "false",
 }
 TIMEOUT_S = 15
-ATTEMPT_TIMEOUT_MS = 3_000
 RETRY_S = 0.05
-_FAILURES = (KafkaError, PeerLost, TimeoutError)
+_FAILURES = (KafkaError, NoResponse, TimeoutError)
+
+Q = TypeVar("Q")
+R = TypeVar("R")
 
 
+@dataclass(eq=False, kw_only=True)
 class LogClient:
     """Implements `registry.store.SchemaLog`."""
 
-    def __init__(self, parts: BrokerComponents, leader: log_leader.LogLeader) -> None:
-        self._parts = parts
-        self._leader = leader
-        self._me = parts.settings.node_id
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    peers: Peers
+    calls: Calls
+    controller: Controller
+    leaders: Leaders
+
+    def __post_init__(self) -> None:
+        self._me = self.dynamic_config.current.node_id
         self._compacted: Topic | None = None
         """The topic as it was when its cleanup policy was last found correct."""
 
     async def read(self, position: Position) -> Chunk:
-        return msgspec.msgpack.decode(await self._ask(log_leader.Read(position)), type=Chunk)
+        return await self._ask(log_calls.READ, log_calls.Read(position))
 
     async def append(self, position: Position, records: Sequence[Record]) -> bool:
         # The header distinguishes this batch from an equal change that another broker has decided.
-        headers = (("write.id", self._parts.random.randbytes(8).hex().encode()),)
+        headers = (("write.id", self.random.randbytes(8).hex().encode()),)
         marked = [msgspec.structs.replace(records[0], headers=headers), *records[1:]]
-        built = bytes(batch.build(marked, timestamp_ms=self._parts.clock.wall_ms()))
-        answer = await self._ask(log_leader.Append(self._me, position, built))
-        return msgspec.msgpack.decode(answer, type=bool)
+        built = bytes(batch.build(marked, timestamp_ms=self.clock.wall_ms()))
+        return await self._ask(log_calls.APPEND, log_calls.Append(self._me, position, built))
 
     async def pass_turn(self) -> None:
         with contextlib.suppress(*_FAILURES):  # the turn also expires
-            await self._send(log_leader.PassTurn(self._me))
+            await self._send(log_calls.PASS_TURN, log_calls.PassTurn(self._me))
 
-    async def _ask(self, request: log_leader.Request) -> bytes:
+    async def _ask(self, method: Method[Q, R], request: Q) -> R:
         """Repeat a request until a leader answers it."""
         reason = silent = "its leader does not answer"
 
@@ -74,26 +90,23 @@ class LogClient:
 
         with contextlib.suppress(TimeoutError):
             async with silence.Timeout(TIMEOUT_S):
-                errors = KafkaError, PeerLost, TimeoutError
-                return await waiting.retry(lambda: self._send(request), errors, RETRY_S, note)
+                send = functools.partial(self._send, method, request)
+                return await waiting.retry(send, _FAILURES, RETRY_S, note)
         problem = f"The topic {SCHEMAS_TOPIC} was unavailable for {TIMEOUT_S} s"
-        if isinstance(request, log_leader.Read):
+        if isinstance(request, log_calls.Read):
             raise RegistryError(Code.NO_LEADER, f"{problem}: {reason}")
         raise RegistryError(Code.TIMED_OUT, f"{problem}, and the change may still apply: {reason}")
 
-    async def _send(self, request: log_leader.Request) -> bytes:
+    async def _send(self, method: Method[Q, R], request: Q) -> R:
         topic = await self._find_topic()
-        body = msgspec.msgpack.encode(request)
-        leader_id = self._parts.leaders.get(group_name(topic.id, 0)).leader_id
+        leader_id = self.leaders.get(group_name(topic.id, 0)).leader_id
         if leader_id == NO_LEADER:
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, "it has no leader")
-        if leader_id == self._me:
-            return await self._leader.serve(body)
-        return await self._parts.peers.request(leader_id, METHOD, body, (), ATTEMPT_TIMEOUT_MS)
+        return await self.calls.ask(leader_id, method, request)
 
     async def _find_topic(self) -> Topic:
         """Return the topic. Create it, or turn on its compaction, if that is necessary."""
-        topic = self._parts.controller.image.topics.get(SCHEMAS_TOPIC)
+        topic = self.controller.image.topics.get(SCHEMAS_TOPIC)
         if topic is None:
             await self._create_topic()
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, "it is being created")
@@ -102,7 +115,7 @@ class LogClient:
             raise _unusable(f"it has {count} partitions; create it again with one partition")
         if topic is self._compacted or not topic.is_writable:
             return topic
-        if topic.effective_config(self._parts.settings).cleanup_policy == "compact":
+        if topic.effective_config(self.dynamic_config.current).cleanup_policy == "compact":
             self._compacted = topic
         else:
             log.warning(
@@ -113,15 +126,15 @@ class LogClient:
         return topic
 
     async def _create_topic(self) -> None:
-        deleted = self._parts.controller.image.deleted_topics.values()
+        deleted = self.controller.image.deleted_topics.values()
         if any(one.topic.name == SCHEMAS_TOPIC for one in deleted):
             raise _unusable("it was deleted; restore it, or purge it to start again with the id 1")
-        factor = self._parts.settings.offsets_topic_replication_factor
+        factor = self.dynamic_config.current.offsets_topic_replication_factor
         new = commands.NewTopic(SCHEMAS_TOPIC, 1, factor, config=TOPIC_CONFIG)
         await self._change(commands.CreateTopics((new,)))
 
     async def _change(self, command: commands.Command[commands.TopicResults]) -> None:
-        result = (await self._parts.controller.command(command, self._parts.peers)).results[0]
+        result = (await self.controller.command(command, self.peers)).results[0]
         if result.code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
             raise KafkaError(ErrorCode(result.code), result.message)
 

@@ -16,8 +16,16 @@ import msgspec
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.wire import batch
-from quorate_broker.features.registry.store import Chunk, Position
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.features.registry.log_calls import (
+    Append,
+    Chunk,
+    PassTurn,
+    Position,
+    Read,
+    Request,
+)
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import waiting
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -28,51 +36,32 @@ COMMIT_TIMEOUT_MS = 5_000
 NO_LOAN_MS = 60_000
 
 
-class Read(msgspec.Struct, frozen=True, tag="read"):
-    position: Position
-
-
-class Append(msgspec.Struct, frozen=True, tag="append"):
-    """The sender can repeat this request, because the leader recognizes the batch in its log."""
-
-    node_id: int
-    position: Position
-    batch: bytes
-
-
-class PassTurn(msgspec.Struct, frozen=True, tag="pass-turn"):
-    node_id: int
-
-
-Request = Read | Append | PassTurn
-_REQUESTS: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)
-
-
 class LogLeader:
-    def __init__(self, parts: BrokerComponents) -> None:
-        self._parts = parts
+    def __init__(self, controller: Controller, replica_manager: ReplicaManager) -> None:
+        self._controller = controller
+        self._replica_manager = replica_manager
         self._turn = asyncio.Lock()
         self._kept_turn: tuple[int, asyncio.TimerHandle] | None = None
         """The broker that has kept its turn, and the timer that ends the turn."""
 
-    async def serve(self, body: bytes) -> bytes:
+    async def serve(self, request: Request) -> Chunk | bool | msgspec.Raw:
         """Serve a request. Raises KafkaError."""
-        match request := _REQUESTS.decode(body):
+        match request:
             case Read():
-                return msgspec.msgpack.encode(await self._read(request.position))
+                return await self._read(request.position)
             case Append():
-                return msgspec.msgpack.encode(await self._append_in_turn(request))
+                return await self._append_in_turn(request)
             case PassTurn():
                 self._end_turn(request.node_id)
-                return b""
+                return msgspec.Raw()  # an empty body
 
     def _find_partition(self) -> tuple[str, Partition]:
         """Return the topic's id and the partition, which this broker must lead.
 
         The native extension must not append to this log, or the log's end would be unknown.
         """
-        topic = self._parts.controller.image.topics.get(SCHEMAS_TOPIC)
-        partition = None if topic is None else self._parts.replica_manager.get(topic.id, 0)
+        topic = self._controller.image.topics.get(SCHEMAS_TOPIC)
+        partition = None if topic is None else self._replica_manager.get(topic.id, 0)
         if partition is not None and partition.is_leader:
             partition.pause_loans(NO_LOAN_MS)
         if topic is None or partition is None or not partition.is_leader:
@@ -102,7 +91,7 @@ class LogLeader:
 
     async def _append(self, request: Append) -> bool:
         topic_id, partition = self._find_partition()
-        if not self._parts.controller.image.topics[SCHEMAS_TOPIC].is_writable:
+        if not self._controller.image.topics[SCHEMAS_TOPIC].is_writable:
             message = "it is mirrored, so change schemas at the source, or promote the topic"
             raise KafkaError(ErrorCode.POLICY_VIOLATION, message)
         offset = request.position.offset

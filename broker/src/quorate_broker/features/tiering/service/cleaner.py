@@ -28,7 +28,10 @@ from quorate_broker.features.tiering.rules import keys
 from quorate_broker.features.tiering.rules.sweeps import ALL_OFFSETS, SweepSchedule
 from quorate_broker.features.tiering.service.service import TieredStorage, is_disabled
 from quorate_broker.features.tiering.store import garbage, unknown_objects
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 from quorate_broker.shared.object_store.store import StoreError
@@ -61,8 +64,18 @@ class _Unknown(NamedTuple):
 class StoreCleaner:
     """Deletes unused objects in the background. `error` is the last round's error, or empty."""
 
-    def __init__(self, parts: BrokerComponents, uploads: TieredStorage) -> None:
-        self._parts = parts
+    def __init__(
+        self,
+        dynamic_config: DynamicConfig,
+        clock: ClusterClock,
+        controller: Controller,
+        replica_manager: ReplicaManager,
+        uploads: TieredStorage,
+    ) -> None:
+        self._dynamic_config = dynamic_config
+        self._clock = clock
+        self._controller = controller
+        self._replica_manager = replica_manager
         self._uploads = uploads
         self._schedules: dict[_Led, SweepSchedule] = {}
         self._due: dict[_Led, int] = {}
@@ -83,7 +96,7 @@ class StoreCleaner:
 
     async def run(self) -> None:
         while True:
-            await asyncio.sleep(self._parts.settings.remote_log_cleanup_interval_ms / 1000)
+            await asyncio.sleep(self._dynamic_config.current.remote_log_cleanup_interval_ms / 1000)
             if await self._is_owner():
                 await self._run_round()
             if self._round_error and not self.error:
@@ -162,12 +175,12 @@ class StoreCleaner:
 
     async def _find_expired(self, folder: str, names: list[str], objects: int) -> list[str]:
         """Report a folder's unknown objects or topics, and return those that may be deleted."""
-        wall_ms = self._parts.clock.latest_ms()
+        wall_ms = self._clock.latest_ms()
         since_ms = await unknown_objects.record(self._uploads.store, folder, names, wall_ms)
         self._unknown.pop(folder, None)
         if names:
             self._unknown[folder] = _Unknown(objects, min(since_ms.values()))
-        if wall_ms in since_ms.values() and self._budget.take(self._parts.clock.monotonic_ms()):
+        if wall_ms in since_ms.values() and self._budget.take(self._clock.monotonic_ms()):
             log.warning(
                 "The store has objects that no partition refers to. The newest note in %s-notes/ "
                 "lists them (%d in all), and they are kept for "
@@ -178,8 +191,8 @@ class StoreCleaner:
         return [name for name in names if self._is_expired(since_ms[name])]
 
     def _is_expired(self, since_ms: int) -> bool:
-        retention_ms = self._parts.settings.remote_log_unknown_object_retention_ms
-        return unknown_objects.is_expired(since_ms, retention_ms, self._parts.clock.expiry_ms())
+        retention_ms = self._dynamic_config.current.remote_log_unknown_object_retention_ms
+        return unknown_objects.is_expired(since_ms, retention_ms, self._clock.expiry_ms())
 
     def _has_expired(self, folder: str) -> bool:
         return folder in self._unknown and self._is_expired(self._unknown[folder].since_ms)
@@ -187,7 +200,7 @@ class StoreCleaner:
     # -- partitions
 
     def _schedule(self) -> None:
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self._clock.monotonic_ms()
         orphaned = self._uploads.orphaned
         self._schedules = {
             led: self._schedules.get(led) or SweepSchedule(now_ms) for led in self._find_led()
@@ -202,17 +215,17 @@ class StoreCleaner:
                 self._due[led] = max(up_to, self._due.get(led, 0))
         orphaned.clear()
         folders = {led.folder for led in self._schedules}
-        if self._parts.controller.leads:
-            folders.add(keys.cluster_folder(self._parts.controller.image.cluster_id))
+        if self._controller.leads:
+            folders.add(keys.cluster_folder(self._controller.image.cluster_id))
         self._unknown = {folder: one for folder, one in self._unknown.items() if folder in folders}
 
     def _find_led(self) -> Iterator[_Led]:
         """Yield the partitions that this broker leads and that may have objects."""
-        image = self._parts.controller.image
+        image = self._controller.image
         for topic in image.topics.values():
             is_tiered = tiered_topics.is_tiered(topic) or topic.id in self._stored_topics
             for info in topic.partitions:
-                partition = self._parts.replica_manager.peek(topic.id, info.index)
+                partition = self._replica_manager.peek(topic.id, info.index)
                 if (
                     partition is not None
                     and partition.is_leader
@@ -228,9 +241,9 @@ class StoreCleaner:
 
     async def _of_partition(self, led: _Led, up_to: int) -> AsyncIterator[str]:
         settle = functools.partial(self._uploads.settled_log, led.partition)
-        topic = self._parts.controller.image.topics_by_id.get(led.topic_id)
+        topic = self._controller.image.topics_by_id.get(led.topic_id)
         is_discarded = topic is not None and is_disabled(
-            topic.effective_config(self._parts.settings)
+            topic.effective_config(self._dynamic_config.current)
         )
         unknown: list[str] = []
         async for unused in garbage.of_partition(self._uploads.store, led.folder, settle, up_to):
@@ -246,11 +259,11 @@ class StoreCleaner:
 
     async def _sweep_topics(self) -> None:
         """List the stored topics every hour, and on the cluster leader after topics change."""
-        controller = self._parts.controller
+        controller = self._controller
         image = controller.image
         term = controller.partition.state.term
         occasion = (
-            self._parts.clock.monotonic_ms() // TOPICS_INTERVAL_MS,
+            self._clock.monotonic_ms() // TOPICS_INTERVAL_MS,
             controller.leads and (term, image.topics_version, len(image.deleted_topics)),
         )
         has_expired = self._has_expired(keys.cluster_folder(image.cluster_id))
@@ -286,7 +299,7 @@ class StoreCleaner:
     async def _read_current_image(self) -> Image:
         """Return up-to-date metadata, because a new topic would look like a purged topic in
         outdated metadata. Raises KafkaError."""
-        controller = self._parts.controller
+        controller = self._controller
         await controller.partition.confirm_leadership()
         if not controller.caught_up:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)

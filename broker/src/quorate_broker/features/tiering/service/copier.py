@@ -11,6 +11,7 @@ import asyncio
 import functools
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from random import Random
 
 from quorate_broker.core.log.remote_log import Aborted, RemoteLog, Span
 from quorate_broker.core.log.segments.layout import Segment
@@ -20,9 +21,13 @@ from quorate_broker.features.backups.service.uploader import Source, Uploader
 from quorate_broker.features.tiering.rules import keys, objects
 from quorate_broker.features.tiering.service.leadership import Leadership
 from quorate_broker.features.tiering.store import tree
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.storage.disks import Disks
+from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.runtime.storage.workers import WorkQueue
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.object_store.store import ObjectStore, Piece, StoreError, put_confirmed
 
 ROUND_OBJECTS = 16
@@ -55,18 +60,20 @@ class Round:
     error: StoreError | None = None
 
 
+@dataclass(eq=False, kw_only=True)
 class Copier:
     """Runs the rounds of all partitions of a broker."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        disk_space: DiskSpaceMonitor,
-        store: Callable[[], ObjectStore],
-    ) -> None:
-        self._parts = parts
-        self._disk_space = disk_space
-        self._store = store
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    controller: Controller
+    disks: Disks
+    memory: MemoryBudget
+    disk_space: DiskSpaceMonitor
+    store: Callable[[], ObjectStore]
+
+    def __post_init__(self) -> None:
         self._slots = 0, asyncio.Semaphore(0)
         self._throttle = asyncio.Lock()
         self._sending: dict[Span, tuple[int, str]] = {}
@@ -77,7 +84,7 @@ class Copier:
     @property
     def slots(self) -> asyncio.Semaphore:
         """Limits the number of uploads. The semaphore is replaced when the setting changes."""
-        count = max(1, self._parts.settings.remote_log_manager_copier_thread_pool_size)
+        count = max(1, self.dynamic_config.current.remote_log_manager_copier_thread_pool_size)
         if count != self._slots[0]:
             self._slots = count, asyncio.Semaphore(count)
         return self._slots[1]
@@ -87,23 +94,23 @@ class Copier:
         return [
             (since_ms, f"{name}: an upload has not finished after {OVERDUE_MS // 1000} s")
             for since_ms, name in self._sending.values()
-            if self._parts.clock.wall_ms() - since_ms >= OVERDUE_MS
+            if self.clock.wall_ms() - since_ms >= OVERDUE_MS
         ]
 
     def may_defer_commit(self, leader: Leadership) -> bool:
         """Whether a round may wait for further segments. Each commit delays the partition's
         producers, because it interrupts the native data path on all replicas."""
-        age_ms = self._parts.clock.monotonic_ms() - leader.committed_ms
+        age_ms = self.clock.monotonic_ms() - leader.committed_ms
         return not self._is_urgent(leader) and age_ms < COMMIT_INTERVALS * self._poll_ms
 
     def _is_urgent(self, leader: Leadership) -> bool:
-        space = self._disk_space
+        space = self.disk_space
         has_room = space.free_bytes > min(space.total_bytes // 2, AMPLE_FREE_BYTES)
         return bool(not has_room or space.wanted_bytes or leader.waiting)
 
     @property
     def _poll_ms(self) -> int:
-        return min(self._parts.settings.remote_log_manager_task_interval_ms, MAX_POLL_MS)
+        return min(self.dynamic_config.current.remote_log_manager_task_interval_ms, MAX_POLL_MS)
 
     async def run_round(self, leader: Leadership, folder: str) -> Round:
         """Uploads the next objects. The caller holds `leader.lock`, and commits the result."""
@@ -111,7 +118,7 @@ class Copier:
         epochs = leader.log.epochs
         async with asyncio.TaskGroup() as tasks:
             await self._start_uploads(leader, round_, tasks)
-        save = tree.saver(self._store(), folder, self._parts.random)
+        save = tree.saver(self.store(), folder, self.random)
         try:
             for span in round_.started:
                 if span not in round_.stored or not leader.is_current:
@@ -125,7 +132,7 @@ class Copier:
         self, leader: Leadership, round_: Round, tasks: asyncio.TaskGroup
     ) -> None:
         offset = round_.remote.next_offset
-        now_ms = self._parts.clock.monotonic_ms
+        now_ms = self.clock.monotonic_ms
         deadline_ms = now_ms() + ROUND_MS
         while len(round_.started) < ROUND_OBJECTS and leader.is_current and not round_.error:
             may_wait = bool(round_.started) and self.may_defer_commit(leader)
@@ -162,9 +169,9 @@ class Copier:
     async def _wait_for_records(self, leader: Leadership) -> bool:
         """Waits for one interval. Returns whether the log has grown, under the same settings."""
         last_index = leader.log.last_index
-        version = self._parts.controller.image.version
+        version = self.controller.image.version
         await asyncio.sleep(self._poll_ms / 1000)
-        if not leader.is_current or self._parts.controller.image.version != version:
+        if not leader.is_current or self.controller.image.version != version:
             return False
         leader.partition.refresh()
         return leader.log.last_index > last_index
@@ -185,9 +192,9 @@ class Copier:
             await self._pace(span.size + span.index_size)
             if not leader.is_current:
                 return
-            self._sending[span] = self._parts.clock.wall_ms(), leader.partition.name
+            self._sending[span] = self.clock.wall_ms(), leader.partition.name
             try:
-                await put_confirmed(self._store(), round_.folder + span.name, *pieces)
+                await put_confirmed(self.store(), round_.folder + span.name, *pieces)
             except StoreError as error:
                 round_.error = StoreError(str(error))  # the traceback would keep the pieces alive
                 await asyncio.sleep(FAILURE_PAUSE_S)
@@ -204,22 +211,21 @@ class Copier:
         """Returns None if the records have been deleted, or the replica no longer leads."""
         if not leader.is_current:
             return None
-        parts = self._parts
         partition = leader.partition
         known = partition.state.aborted_transactions(offset, end_offset)
         aborted = [Aborted(*one[:3]) for one in known]
-        written_ms = leader.log.written_ms(segment, parts.clock.wall_ms())
+        written_ms = leader.log.written_ms(segment, self.clock.wall_ms())
         try:
-            chunks = await Uploader(self._store(), parts.disks).read(
+            chunks = await Uploader(self.store(), self.disks).read(
                 Source(partition),
                 offset,
                 end_offset,
-                parts.memory.object_bytes(extents.OBJECT_BYTES),
+                self.memory.object_bytes(extents.OBJECT_BYTES),
             )
         except BackupError:
             return None
-        name = keys.new_data_name(offset, parts.random)
-        return await parts.disks.call(
+        name = keys.new_data_name(offset, self.random)
+        return await self.disks.call(
             functools.partial(objects.pack, name, chunks, aborted, written_ms), WorkQueue.UPLOADS
         )
 
@@ -227,6 +233,6 @@ class Copier:
         """Waits until the rate limit, which may change meanwhile, allows `size` more bytes."""
         async with self._throttle:
             while size > 0:
-                rate = self._parts.settings.remote_log_manager_copy_max_bytes_per_second
+                rate = self.dynamic_config.current.remote_log_manager_copy_max_bytes_per_second
                 await asyncio.sleep(min(THROTTLE_STEP_S, round(size / rate, 3)))
                 size -= rate * THROTTLE_STEP_S

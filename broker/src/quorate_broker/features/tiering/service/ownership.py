@@ -11,6 +11,8 @@ import asyncio
 import contextlib
 import functools
 import logging
+from dataclasses import dataclass
+from random import Random
 
 from msgspec.structs import replace
 
@@ -24,9 +26,15 @@ from quorate_broker.features.tiering.rules import keys
 from quorate_broker.features.tiering.service.relocation import Relocation
 from quorate_broker.features.tiering.store import notes
 from quorate_broker.features.tiering.store.markers import Markers
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.environment import OpenStore
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import waiting
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.object_store.store import ObjectStore, StoreError
 
@@ -52,19 +60,28 @@ GOSSIP_WAIT_S = 1.0
 """After this time, a starting broker has heard whether the other brokers are relocated."""
 
 
+@dataclass(eq=False, kw_only=True)
 class StoreOwner:
     """The gate to the object store for everything that writes or deletes. `run` is its task."""
 
-    def __init__(self, parts: BrokerComponents, datadir: DataDir, open_store: OpenStore) -> None:
-        self._parts = parts
-        self._datadir = datadir
-        self._open_store = open_store
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    peers: Peers
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    disks: Disks
+    datadir: DataDir
+    open_store: OpenStore
+    relocation: Relocation
+
+    def __post_init__(self) -> None:
         self._changing = asyncio.Lock()
         self._claim_changed = asyncio.Event()
-        self._known = (0, 0)
-        """The feature level and the claim's version in the metadata that was applied last."""
-        self._relocation = Relocation(parts, datadir)
-        self._renewed_ms = self._verified_ms = parts.clock.monotonic_ms()
+        self._known_version = 0
+        """The claim's version in the metadata that was applied last."""
+        self._renewed_ms = self._verified_ms = self.clock.monotonic_ms()
         self._created_id = ""
         """The ID that this process has chosen for a store without a marker."""
         self._foreign: Marker | None = None
@@ -79,9 +96,9 @@ class StoreOwner:
     @functools.cached_property
     def store(self) -> ObjectStore:
         """The object store, which is opened at its first use."""
-        location = self._parts.settings.object_store
+        location = self.dynamic_config.current.object_store
         assert location is not None, "only a broker with an object store has an owner"
-        return self._open_store(location, self._parts.random)
+        return self.open_store(location, self.random)
 
     @functools.cached_property
     def _markers(self) -> Markers:
@@ -89,15 +106,11 @@ class StoreOwner:
 
     @property
     def _image(self) -> Image:
-        return self._parts.controller.image
-
-    @property
-    def _has_claims(self) -> bool:
-        return self._image.feature_level >= records.STORE_OWNER
+        return self.controller.image
 
     @property
     def _renewal_ms(self) -> int:
-        interval_ms = self._parts.settings.remote_log_cleanup_interval_ms
+        interval_ms = self.dynamic_config.current.remote_log_cleanup_interval_ms
         return min(max(interval_ms, MIN_RENEWAL_MS), MAX_RENEWAL_MS)
 
     @property
@@ -105,7 +118,7 @@ class StoreOwner:
         """The text for the cluster's status, or an empty string."""
         if self.state is not StoreState.UNVERIFIED:
             return self.message
-        is_late = self._parts.clock.monotonic_ms() - self._verified_ms >= PATIENCE_MS
+        is_late = self.clock.monotonic_ms() - self._verified_ms >= PATIENCE_MS
         return self.message if is_late and store_claim.has_tiered_topics(self._image) else ""
 
     @property
@@ -114,7 +127,7 @@ class StoreOwner:
         if self._failure is None or self.state is not StoreState.OWNER:
             return ""
         since_ms, error = self._failure
-        if self._parts.clock.monotonic_ms() - since_ms < PATIENCE_MS:
+        if self.clock.monotonic_ms() - since_ms < PATIENCE_MS:
             return ""
         return (
             f"the cluster cannot renew its marker in the object store: {error}. Until it can, a "
@@ -150,23 +163,23 @@ class StoreOwner:
         """Whether all running voters see the store too, so that they need no local copies. A voter
         that is down follows only after its own proof (`ReplicaManager.set_sees_store`)."""
         node_ids = (one.node_id for one in partition.state.members.voters)
-        running = filter(self._parts.peers.alive, node_ids)
+        running = filter(self.peers.alive, node_ids)
         is_proven = partition in self.continued and self.may_upload(partition)
         return is_proven and all(map(self._sees_store, running))
 
     def _sees_store(self, node_id: int) -> bool:
-        seen = self._parts.leaders.store_ids.get(node_id)
-        return not self._has_claims or "" != seen == self._image.store_claim.store_id
+        seen = self.leaders.store_ids.get(node_id)
+        return bool(seen) and seen == self._image.store_claim.store_id
 
     @property
     def is_bound(self) -> bool:
-        return self._image.store_claim.is_bound or not self._has_claims
+        return self._image.store_claim.is_bound
 
     async def bind(self) -> None:
         """Commits that the store holds records. Raises KafkaError."""
         if not self.is_bound:
             async with self._changing:
-                if not self._sees_store(self._parts.settings.node_id):
+                if not self._sees_store(self.dynamic_config.current.node_id):
                     raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, self.message)
                 await self._commit(replace(self._image.store_claim, is_bound=True))
 
@@ -177,17 +190,17 @@ class StoreOwner:
         try:
             marker = await self._read_marker()
         except StoreError:
-            self._relocation.store_has_failed()
+            self.relocation.store_has_failed()
             raise
         is_unknown = store_claim.judge(self._image.store_claim, marker) is StoreState.NOT_OWNER
         if is_unknown and marker != self._foreign:
             try:
-                await self._parts.controller.catch_up(self._parts.peers)
+                await self.controller.catch_up(self.peers)
             except KafkaError as error:
                 raise StoreError(f"the owner of the store cannot be verified: {error}") from error
             self._foreign = marker
         if store_claim.judge(self._image.store_claim, marker) is StoreState.OWNER:
-            self._relocation.marker_is_own(self._renewal_ms)
+            self.relocation.marker_is_own(self._renewal_ms)
         self._publish(marker)
         return marker
 
@@ -208,15 +221,16 @@ class StoreOwner:
         state = store_claim.judge(claim, marker)
         if state is StoreState.NOT_OWNER or (self._is_copy and state is not StoreState.WRONG_STORE):
             return StoreState.NOT_OWNER, NOT_OWNER
-        if state is StoreState.OWNER and not self._relocation.is_cleared:
+        if state is StoreState.OWNER and not self.relocation.is_cleared:
             return StoreState.UNVERIFIED, RELOCATED
-        if state is StoreState.OWNER or not self._has_claims:
+        if state is StoreState.OWNER:
             return StoreState.OWNER, ""
         return state, self._explain_missing()
 
     def _explain_missing(self) -> str:
+        url = self.dynamic_config.current.object_store_url
         return (
-            f"the object store {self._parts.settings.object_store_url} lacks the cluster's marker "
+            f"the object store {url} lacks the cluster's marker "
             f"in {keys.cluster_folder(self._image.cluster_id)}, so records stay on the disks. "
             "Check that object.store.url is the cluster's store on all brokers, and that a "
             "shared directory is mounted"
@@ -224,36 +238,34 @@ class StoreOwner:
 
     @property
     def _is_copy(self) -> bool:
-        return self._datadir.is_taken_over or self._image.store_claim.is_copy
+        return self.datadir.is_taken_over or self._image.store_claim.is_copy
 
     def _publish(self, marker: Marker | None) -> None:
         state, message = self._judge(marker)
         if state is not self.state and state in (StoreState.NOT_OWNER, StoreState.WRONG_STORE):
             log.warning("Tiered storage and backups are suspended: %s", message)
         if self.state is not StoreState.UNVERIFIED:
-            self._verified_ms = self._parts.clock.monotonic_ms()
+            self._verified_ms = self.clock.monotonic_ms()
         self.state = state
         self.message = message
         seen = self._image.store_claim.store_id if state is StoreState.OWNER else ""
-        self._parts.leaders.store_ids[self._parts.settings.node_id] = seen
+        self.leaders.store_ids[self.dynamic_config.current.node_id] = seen
         # A cluster that is not the owner can still read its records from the store.
-        self._parts.replica_manager.set_sees_store(
-            store_claim.is_same_store(self._image.store_claim, marker) or not self._has_claims
+        self.replica_manager.set_sees_store(
+            store_claim.is_same_store(self._image.store_claim, marker)
         )
 
     # -- the background task
 
     def metadata_changed(self) -> None:
-        known = self._image.feature_level, self._image.store_claim.version
-        if known != self._known:
-            self._known = known
-            self._renewed_ms = self._parts.clock.monotonic_ms()
+        if (version := self._image.store_claim.version) != self._known_version:
+            self._known_version = version
+            self._renewed_ms = self.clock.monotonic_ms()
             self._claim_changed.set()
 
     async def run(self) -> None:
-        parts = self._parts
         pause_s = FIRST_PAUSE_S
-        controller = parts.controller
+        controller = self.controller
         await controller.changes.until(lambda: self._image.cluster_id and controller.caught_up)
         while True:
             self._claim_changed.clear()
@@ -270,35 +282,35 @@ class StoreOwner:
                 pause_s = FIRST_PAUSE_S
 
     def _note_failure(self, error: Exception) -> None:
-        if not (self._has_claims and self._parts.controller.leads):
+        if not self.controller.leads:
             self._failure = None
             return
         if self._failure is None and self.state is StoreState.OWNER:
             log.warning("The marker of the object store cannot be renewed, retrying: %s", error)
-        since_ms = self._failure[0] if self._failure else self._parts.clock.monotonic_ms()
+        since_ms = self._failure[0] if self._failure else self.clock.monotonic_ms()
         self._failure = since_ms, str(error)
 
     async def _maintain(self) -> None:
-        if self._datadir.is_taken_over and self._has_claims:
+        if self.datadir.is_taken_over:
             async with self._changing:
                 await self._commit(store_claim.disowned(self._image.store_claim))
-                await self._parts.disks.call(self._datadir.clear_takeover)
+                await self.disks.call(self.datadir.clear_takeover)
         claim = self._image.store_claim
         marker = await self.verify()
         if self.message == RELOCATED:
             await self._probe()
-        if self._has_claims and self._parts.controller.leads:
+        if self.controller.leads:
             async with self._changing:
-                if claim == self._image.store_claim and not self._datadir.is_taken_over:
+                if claim == self._image.store_claim and not self.datadir.is_taken_over:
                     await self._lead(claim, marker)
-        await self._relocation.save()
+        await self.relocation.save()
 
     async def _probe(self) -> None:
         """An unchanged marker proves nothing while the store refuses writes."""
         try:
             await self._markers.probe(self._new_token())
         except StoreError:
-            self._relocation.store_has_failed()
+            self.relocation.store_has_failed()
             raise
 
     async def _lead(self, claim: records.StoreClaim, marker: Marker | None) -> None:
@@ -310,13 +322,13 @@ class StoreOwner:
         elif state is StoreState.UNVERIFIED and claim.tokens and claim.store_id == self._created_id:
             await self._write_marker()
         elif state is StoreState.UNVERIFIED:
-            # An original of an older version uses its store without a marker.
+            # The original of a copy may have filled the store before any marker was written.
             if not (claim.is_copy and (is_tiered or await self.store.folders(""))):
                 self._created_id = self._new_token()
                 new = Marker(self._created_id, self._new_token())
                 await self._commit(store_claim.taken(self._image, new))
-        elif state is StoreState.OWNER and marker is not None and self._relocation.is_cleared:
-            is_due = self._parts.clock.monotonic_ms() - self._renewed_ms >= self._renewal_ms
+        elif state is StoreState.OWNER and marker is not None and self.relocation.is_cleared:
+            is_due = self.clock.monotonic_ms() - self._renewed_ms >= self._renewal_ms
             if marker.token != claim.tokens[-1]:
                 await self._write_marker()
             elif is_due:
@@ -337,41 +349,33 @@ class StoreOwner:
         log.warning("An administrator has made this cluster the owner of the object store")
 
     async def _take(self, force: bool) -> None:
-        await self._parts.controller.catch_up(self._parts.peers)
+        await self.controller.catch_up(self.peers)
         try:
             marker = await self._read_marker()
         except notes.DamagedNoteError:
             marker = Marker(self._image.store_claim.store_id or self._new_token(), "")
         if store_claim.judge(self._image.store_claim, marker) is StoreState.OWNER:
-            self._relocation.clear()  # even if the store is too full for a new marker
-        if not self._has_claims and marker is not None:
-            raise StoreError(f"raise the feature level to {records.STORE_OWNER} first")
+            self.relocation.clear()  # even if the store is too full for a new marker
         if (
             store_claim.judge(self._image.store_claim, marker) is StoreState.WRONG_STORE
             and not force
         ):
             advice = "To continue without the records in the former store, add --force"
             raise StoreError(f"{self._explain_missing()}. {advice}")
-        await self._parts.disks.call(self._datadir.clear_takeover)
-        if not self._has_claims:
-            await self.verify()
-            return
+        await self.disks.call(self.datadir.clear_takeover)
         new = Marker(marker.store_id if marker else self._new_token(), self._new_token())
         claim = store_claim.taken(self._image, new)
-        await self._commit(
-            replace(claim, forced_ms=self._parts.clock.wall_ms()) if force else claim
-        )
+        await self._commit(replace(claim, forced_ms=self.clock.wall_ms()) if force else claim)
         await self._write_marker(replaces_damage=True)
 
     async def _commit(self, claim: records.StoreClaim) -> None:
         """Commits a changed copy of the current claim. Raises KafkaError."""
         if claim == self._image.store_claim:
             return
-        parts = self._parts
         claim = replace(claim, version=claim.version + 1)
-        await parts.controller.command(commands.ClaimStore(claim), parts.peers)
+        await self.controller.command(commands.ClaimStore(claim), self.peers)
         if self._image.store_claim.version < claim.version:
-            await parts.controller.catch_up(parts.peers)
+            await self.controller.catch_up(self.peers)
         if self._image.store_claim != claim:
             message = "another broker has just changed the claim to the object store: try again"
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message)
@@ -379,12 +383,9 @@ class StoreOwner:
     async def _write_marker(self, replaces_damage: bool = False) -> None:
         claim = self._image.store_claim
         marker = Marker(claim.store_id, claim.tokens[-1])
-        if self._image.feature_level >= records.NUMBERED_MARKERS:
-            await self._markers.write(marker, replaces_damage)
-        else:
-            await self._markers.write_plain(marker)
-        self._relocation.clear()
+        await self._markers.write(marker, replaces_damage)
+        self.relocation.clear()
         self._publish(marker)
 
     def _new_token(self) -> str:
-        return f"{self._parts.random.getrandbits(64):016x}"
+        return f"{self.random.getrandbits(64):016x}"

@@ -12,6 +12,7 @@ import asyncio
 import functools
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from random import Random
 from typing import TypeVar
 
 from quorate_broker.core.log.remote_log import UNUSED, Aborted, RemoteLog, Span
@@ -22,7 +23,8 @@ from quorate_broker.features.backups.rules import restored_objects
 from quorate_broker.features.tiering.rules import keys, objects
 from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.features.tiering.store import rebuilding, tree
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.object_store.store import (
     StoredObject,
@@ -48,9 +50,17 @@ T = TypeVar("T")
 class Rebuilds:
     """The rebuilds on one broker. `run` is the background task."""
 
-    def __init__(self, parts: BrokerComponents, owner: StoreOwner) -> None:
+    def __init__(
+        self,
+        random: Random,
+        controller: Controller,
+        replica_manager: ReplicaManager,
+        owner: StoreOwner,
+    ) -> None:
+        self._random = random
+        self._controller = controller
+        self._replica_manager = replica_manager
         self._owner = owner
-        self._parts = parts
         self._waiting: asyncio.Queue[Partition] = asyncio.Queue()
         self._results: dict[Partition, tuple[object, RemoteLog | str] | None] = {}
         """Each result or error, with the replica's position that it applies to."""
@@ -82,12 +92,19 @@ class Rebuilds:
             for _ in range(CONCURRENT_PARTITIONS):
                 tasks.create_task(self._work())
 
+    def _find_folder(self, partition: Partition) -> str:
+        if (spec := self._replica_manager.spec_of(partition)) is None:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        return keys.partition_folder(self._controller.image.cluster_id, spec.topic_id, spec.index)
+
     async def _work(self) -> None:
         while True:
             partition = await self._waiting.get()
             position = self._position(partition)
             try:
-                rebuild = _Rebuild(self._parts, self._owner, partition)
+                rebuild = _Rebuild(
+                    self._owner, partition, self._find_folder(partition), self._random
+                )
                 self._results[partition] = position, await rebuild.run()
             except (StoreError, KafkaError) as error:
                 self._results[partition] = position, str(error)
@@ -96,15 +113,14 @@ class Rebuilds:
 class _Rebuild:
     """Builds the remote log of one partition. It changes nothing in the replica."""
 
-    def __init__(self, parts: BrokerComponents, owner: StoreOwner, partition: Partition) -> None:
-        if (spec := parts.replica_manager.spec_of(partition)) is None:
-            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        self._parts = parts
-        self._partition = partition
+    def __init__(
+        self, owner: StoreOwner, partition: Partition, folder: str, random: Random
+    ) -> None:
         self._owner = owner
+        self._partition = partition
+        self._folder = folder
+        self._random = random
         self._store = owner.store
-        cluster_id = parts.controller.image.cluster_id
-        self._folder = keys.partition_folder(cluster_id, spec.topic_id, spec.index)
         self._remote = UNUSED
         self._epoch = 0
 
@@ -178,7 +194,7 @@ class _Rebuild:
             if is_local and (loading := partition.prefetch(offset, LOCAL_OBJECT_BYTES)):
                 await loading
             self._owner.require_owner()
-            name = keys.new_data_name(offset, self._parts.random)
+            name = keys.new_data_name(offset, self._random)
             local = self._list_local(offset, end)
             data = b""
             aborted = list[Aborted]()
@@ -209,7 +225,7 @@ class _Rebuild:
         self._epoch = self._remote.epoch_at(span.next_offset - 1)
         if self._owner.state is StoreState.OWNER or len(self._remote.spans) > MAX_UNFOLDED_SPANS:
             self._owner.require_owner()
-            save = tree.saver(self._store, self._folder, self._parts.random)
+            save = tree.saver(self._store, self._folder, self._random)
             self._remote = await tree.fold(self._remote, save)
 
 

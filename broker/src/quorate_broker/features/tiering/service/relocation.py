@@ -15,38 +15,50 @@ Read next: `ownership`.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from quorate_broker.core.log.datadir import DataDir
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.storage.disks import Disks
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 
 WATCHED_RENEWALS = 2
 
 
+@dataclass(eq=False, kw_only=True)
 class Relocation:
     """Finds out once, after a broker's start, that its cluster has no running original."""
 
-    def __init__(self, parts: BrokerComponents, datadir: DataDir) -> None:
-        self._parts = parts
-        self._datadir = datadir
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    controller: Controller
+    leaders: Leaders
+    disks: Disks
+    datadir: DataDir
+
+    def __post_init__(self) -> None:
         self._watched_since_ms: int | None = None
         self.is_cleared = False
         """Whether the cluster is known to have no running original."""
-        address = parts.settings.rpc_advertised
+        address = self.dynamic_config.current.rpc_advertised
         try:
-            self._location = f"{datadir.mount_identity()} {address.host}:{address.port}"
-            self._saved = datadir.read_location()
+            self._location = f"{self.datadir.mount_identity()} {address.host}:{address.port}"
+            self._saved = self.datadir.read_location()
         except OSError:  # count as relocated, and leave the file alone
             self._location = self._saved = ""
         if not self._location or self._saved not in ("", self._location):
-            parts.leaders.relocated.add(parts.settings.node_id)
+            self.leaders.relocated.add(self.dynamic_config.current.node_id)
 
     def marker_is_own(self, renewal_ms: int) -> None:
         """Notes that the store's marker has a token of this cluster."""
-        leaders = self._parts.leaders
-        now_ms = self._parts.clock.monotonic_ms()
+        leaders = self.leaders
+        now_ms = self.clock.monotonic_ms()
         if self._watched_since_ms is None:
             self._watched_since_ms = now_ms
-        voters = {one.node_id for one in self._parts.controller.partition.state.members.voters}
-        heard = {self._parts.settings.node_id, *leaders.store_ids}
+        voters = {one.node_id for one in self.controller.partition.state.members.voters}
+        heard = {self.dynamic_config.current.node_id, *leaders.store_ids}
         if (
             2 * len(voters & (heard - leaders.relocated)) >= len(voters) > 0
             or any(leaders.store_ids.values())
@@ -60,10 +72,10 @@ class Relocation:
 
     def clear(self) -> None:
         self.is_cleared = True
-        self._parts.leaders.relocated.discard(self._parts.settings.node_id)
+        self.leaders.relocated.discard(self.dynamic_config.current.node_id)
 
     async def save(self) -> None:
         """Records the location, unless a restart would then skip the wait. Raises OSError."""
         if self._saved != self._location and (self.is_cleared or not self._saved):
-            await self._parts.disks.call(lambda: self._datadir.save_location(self._location))
+            await self.disks.call(lambda: self.datadir.save_location(self._location))
             self._saved = self._location

@@ -15,6 +15,7 @@ import functools
 import logging
 import uuid
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.core.log.remote_log import RemoteLog
@@ -24,10 +25,13 @@ from quorate_broker.features.tiering.service.copier import FAILURE_PAUSE_S, Copi
 from quorate_broker.features.tiering.service.leadership import Leadership
 from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.features.tiering.store import tree
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
-from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
-from quorate_broker.shared.config import TopicConfig
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig, TopicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 from quorate_broker.shared.object_store.store import ObjectNotFoundError, ObjectStore, StoreError
@@ -56,21 +60,22 @@ class UploadStatus(NamedTuple):
     failed_uploads: int
 
 
+@dataclass(eq=False, kw_only=True)
 class TieredStorage:
     """The tiered storage of a broker with an object store. `run` is the background task."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        owner: StoreOwner,
-        retention: LogRetention,
-        disk_space: DiskSpaceMonitor,
-    ) -> None:
-        self._parts = parts
-        self._retention = retention
-        self.owner = owner
-        self._copier = Copier(parts, disk_space, lambda: self.store)
-        self._leaders: dict[Partition, Leadership] = {}
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    peers: Peers
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    owner: StoreOwner
+    retention: LogRetention
+    copier: Copier
+
+    def __post_init__(self) -> None:
+        self._leaderships: dict[Partition, Leadership] = {}
         self._failed_uploads = 0
         self._budget = LogRateLimit(1, 60_000)
         self.stalled: set[str] = set()
@@ -84,8 +89,10 @@ class TieredStorage:
 
     def find_failure(self) -> tuple[int | None, str]:
         """Returns the start time and the error of the longest current failure, if there is one."""
-        failures = [one.failure for one in self._leaders.values() if one.failure and one.is_current]
-        return min(failures or self._copier.list_overdue(), default=(None, ""))
+        failures = [
+            one.failure for one in self._leaderships.values() if one.failure and one.is_current
+        ]
+        return min(failures or self.copier.list_overdue(), default=(None, ""))
 
     def status(self) -> UploadStatus:
         led = [(config, leader) for _, _, config, leader in self._list_led()]
@@ -94,8 +101,8 @@ class TieredStorage:
             error=error,
             failing_since_ms=since_ms,
             pending_bytes=sum(one.pending_bytes for config, one in led if config.uploads),
-            uploaded_bytes=self._copier.uploaded_bytes,
-            uploaded_objects=self._copier.uploaded_objects,
+            uploaded_bytes=self.copier.uploaded_bytes,
+            uploaded_objects=self.copier.uploaded_objects,
             failed_uploads=self._failed_uploads,
         )
 
@@ -111,7 +118,7 @@ class TieredStorage:
         async with asyncio.TaskGroup() as tasks:
             for due in self._plan_checks():
                 for topic_id, index, config, leader in due:
-                    if leader.task is None or not self._copier.may_defer_commit(leader):
+                    if leader.task is None or not self.copier.may_defer_commit(leader):
                         self._apply_local_retention(leader, config)
                     if leader.task is not None:
                         continue
@@ -121,30 +128,29 @@ class TieredStorage:
                         leader.task = tasks.create_task(self._work(leader, topic_id, index))
                     else:
                         self._clear_failure(leader)
-                interval_ms = self._parts.settings.remote_log_manager_task_interval_ms
+                interval_ms = self.dynamic_config.current.remote_log_manager_task_interval_ms
                 await asyncio.sleep(min(interval_ms, MAX_INTERVAL_MS) / 1000)
 
     # -- leaderships
 
     def _plan_checks(self) -> Iterator[list[_Led]]:
         """Yields the partitions for each check. Most checks leave out the idle partitions."""
-        parts = self._parts
         while True:
-            versions = parts.controller.image.version, parts.leaders.version
-            for leader in [one for one in self._leaders.values() if not one.is_current]:
+            versions = self.controller.image.version, self.leaders.version
+            for leader in [one for one in self._leaderships.values() if not one.is_current]:
                 self._end(leader)
             yield (led := list(self._list_led()))
             for _ in range(IDLE_INTERVALS - 1):
-                if versions != (parts.controller.image.version, parts.leaders.version):
+                if versions != (self.controller.image.version, self.leaders.version):
                     break
                 yield [one for one in led if one[-1].poll_activity() and one[-1].is_current]
 
     def _list_led(self) -> Iterator[_Led]:
         """Yields the led partitions that are tiered, or still have records in the store."""
-        for topic in self._parts.controller.image.topics.values():
-            config = topic.effective_config(self._parts.settings)
+        for topic in self.controller.image.topics.values():
+            config = topic.effective_config(self.dynamic_config.current)
             for index in range(len(topic.partitions)):
-                partition = self._parts.replica_manager.peek(topic.id, index)
+                partition = self.replica_manager.peek(topic.id, index)
                 if (
                     partition
                     and (config.uploads or partition.state.remote.spans)
@@ -153,15 +159,15 @@ class TieredStorage:
                     yield topic.id, index, config, self._leadership(partition)
 
     def _leadership(self, partition: Partition) -> Leadership:
-        leader = self._leaders.get(partition)
+        leader = self._leaderships.get(partition)
         if leader is not None and not leader.is_current:
             self._end(leader)
-        if partition not in self._leaders:
-            self._leaders[partition] = Leadership(partition)
-        return self._leaders[partition]
+        if partition not in self._leaderships:
+            self._leaderships[partition] = Leadership(partition)
+        return self._leaderships[partition]
 
     def _end(self, leader: Leadership) -> None:
-        del self._leaders[leader.partition]
+        del self._leaderships[leader.partition]
         self._clear_failure(leader)
         self.orphaned.discard(leader.partition.group)
         self.owner.continued.discard(leader.partition)
@@ -169,18 +175,18 @@ class TieredStorage:
             leader.task.cancel()
 
     def _config(self, topic_id: uuid.UUID) -> TopicConfig:
-        topic = self._parts.controller.image.topics_by_id.get(topic_id)
+        topic = self.controller.image.topics_by_id.get(topic_id)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, None)
-        return topic.effective_config(self._parts.settings)
+        return topic.effective_config(self.dynamic_config.current)
 
     # -- the work for one partition
 
     def _apply_local_retention(self, leader: Leadership, config: TopicConfig) -> None:
         """Applies local retention. The active segment is rolled at most once per retention check
         interval, because a short local retention would otherwise create tiny objects."""
-        clock = self._parts.clock
-        interval_ms = self._parts.settings.log_retention_check_interval_ms
+        clock = self.clock
+        interval_ms = self.dynamic_config.current.log_retention_check_interval_ms
         may_roll = clock.monotonic_ms() - leader.rolled_ms >= interval_ms
         may_delete = functools.partial(self.owner.may_delete_segments, leader.partition)
         with contextlib.suppress(KafkaError):
@@ -202,15 +208,15 @@ class TieredStorage:
 
     async def _prove_history(self, leader: Leadership, folder: str) -> None:
         """Raises StoreError unless the store has the log's newest object. An incomplete copy of the
-        store has a valid marker, and a store of an older version has none."""
+        store has a valid marker, so the marker alone proves nothing."""
         partition = leader.partition
         spans = leader.log.planned_remote.spans
         if partition in self.owner.continued:
             return
-        forced_ms = self._parts.controller.image.store_claim.forced_ms
-        if spans and not (forced_ms and self._parts.clock.wall_ms() < forced_ms + FORCED_MS):
+        forced_ms = self.controller.image.store_claim.forced_ms
+        if spans and not (forced_ms and self.clock.wall_ms() < forced_ms + FORCED_MS):
             try:
-                async with self._copier.slots:
+                async with self.copier.slots:
                     await self.store.get_range(folder + spans[-1].name, 0, 1)
             except ObjectNotFoundError as error:
                 raise StoreError(
@@ -222,7 +228,7 @@ class TieredStorage:
         leader.mark_active()
 
     async def _work(self, leader: Leadership, topic_id: uuid.UUID, index: int) -> None:
-        folder = keys.partition_folder(self._parts.controller.image.cluster_id, topic_id, index)
+        folder = keys.partition_folder(self.controller.image.cluster_id, topic_id, index)
         try:
             before = None
             while leader.log.planned_remote != before:
@@ -251,7 +257,7 @@ class TieredStorage:
         if not self._config(topic_id).uploads:
             return
         before = leader.log.planned_remote
-        round_ = await self._copier.run_round(leader, folder)
+        round_ = await self.copier.run_round(leader, folder)
         if round_.remote != before:
             await self._confirm_store(partition)
         leader.check_current()
@@ -261,9 +267,9 @@ class TieredStorage:
             self.stalled.discard(partition.group)
             config = self._config(topic_id)
             committed = leader.commit(round_.remote)
-            leader.committed_ms = self._parts.clock.monotonic_ms()
+            leader.committed_ms = self.clock.monotonic_ms()
             # Each entry interrupts the native data path, so append all that are due together.
-            self._retention.check(config, partition, by_age=False)
+            self.retention.check(config, partition, by_age=False)
             self._apply_local_retention(leader, config)
             await committed
         elif round_.error:
@@ -283,23 +289,23 @@ class TieredStorage:
         """Replaces a list object at the start of the remote log with the objects that it lists, so
         that retention can delete them individually."""
         if tree.begins_folded(remote := leader.log.planned_remote):
-            async with self._copier.slots:
+            async with self.copier.slots:
                 remote = await tree.unfold(remote, tree.loader(self.store, folder))
             await leader.commit(remote)
-            self._retention.check(self._config(topic_id), leader.partition, by_age=True)
+            self.retention.check(self._config(topic_id), leader.partition, by_age=True)
 
     async def _discard_if_disabled(self, leader: Leadership, topic_id: uuid.UUID) -> None:
         if not (leader.log.planned_remote.spans and is_disabled(self._config(topic_id))):
             return
         # With outdated metadata, this broker could miss that tiered storage was enabled again.
-        await self._parts.controller.catch_up(self._parts.peers)
+        await self.controller.catch_up(self.peers)
         if is_disabled(self._config(topic_id)):
             await leader.commit(RemoteLog(leader.log.planned_start))
             name = leader.partition.name
             log.warning("%s: tiered storage is disabled, so its remote records are deleted", name)
 
     def _record_failure(self, leader: Leadership, error: StoreError) -> None:
-        clock = self._parts.clock
+        clock = self.clock
         name = leader.partition.name
         since_ms = leader.failure[0] if leader.failure else clock.wall_ms()
         leader.failure = since_ms, f"{name}: {error}"

@@ -5,55 +5,60 @@ A broker that does not answer in time is left out. Read next: `tiering.routes`.
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 from collections.abc import Sequence
-
-import msgspec
 
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.features.tiering.shapes import TieredPartition, Usage
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.shared.errors import KafkaError
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.shared.config import DynamicConfig
 
-METHOD = "tiered-usage"
 TIMEOUT_MS = 2_000
 
 _Found = dict[str, dict[int, TieredPartition]]
 
 
-def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    return msgspec.msgpack.encode(of_broker(parts, msgspec.msgpack.decode(body, type=list[str])))
+TIERED_USAGE = Method[Sequence[str], _Found]("tiered-usage", TIMEOUT_MS)
 
 
-async def of_cluster(parts: BrokerComponents, topics: Sequence[str]) -> Usage:
-    found = of_broker(parts, topics)
-    body = msgspec.msgpack.encode(topics)
+class TieredUsage:
+    """Both sides of the call `TIERED_USAGE`, whose request has the names of topics."""
 
-    async def ask(node_id: int) -> None:
-        with contextlib.suppress(PeerLost, TimeoutError, KafkaError):
-            answer = await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-            for name, partitions in msgspec.msgpack.decode(answer, type=_Found).items():
+    def __init__(
+        self,
+        dynamic_config: DynamicConfig,
+        peers: Peers,
+        calls: Calls,
+        controller: Controller,
+        replica_manager: ReplicaManager,
+    ) -> None:
+        self._dynamic_config = dynamic_config
+        self._peers = peers
+        self._calls = calls
+        self._controller = controller
+        self._replica_manager = replica_manager
+
+    async def of_cluster(self, topics: Sequence[str]) -> Usage:
+        found = self.of_broker(topics)
+        others = self._controller.image.brokers.keys() - {self._peers.me.node_id}
+        alive = filter(self._peers.alive, sorted(others))
+        for led in (await self._calls.ask_all(alive, TIERED_USAGE, topics)).received.values():
+            for name, partitions in led.items():
                 found.setdefault(name, {}).update(partitions)
+        return found
 
-    async with asyncio.TaskGroup() as tasks:
-        for node_id in parts.controller.image.brokers:
-            if node_id != parts.settings.node_id and parts.peers.alive(node_id):
-                tasks.create_task(ask(node_id))
-    return found
-
-
-def of_broker(parts: BrokerComponents, topics: Sequence[str]) -> _Found:
-    """Describe the partitions that this broker leads."""
-    found: _Found = {}
-    for topic in filter(None, map(parts.controller.image.topics.get, topics)):
-        uploads = topic.effective_config(parts.settings).uploads
-        for index in range(len(topic.partitions)):
-            partition = parts.replica_manager.get(topic.id, index)
-            if partition is not None and partition.is_leader:
-                found.setdefault(topic.name, {})[index] = _describe(index, partition, uploads)
-    return found
+    def of_broker(self, topics: Sequence[str]) -> _Found:
+        """Describe the partitions that this broker leads."""
+        found: _Found = {}
+        for topic in filter(None, map(self._controller.image.topics.get, topics)):
+            uploads = topic.effective_config(self._dynamic_config.current).uploads
+            for index in range(len(topic.partitions)):
+                partition = self._replica_manager.get(topic.id, index)
+                if partition is not None and partition.is_leader:
+                    found.setdefault(topic.name, {})[index] = _describe(index, partition, uploads)
+        return found
 
 
 def _describe(index: int, partition: Partition, uploads: bool) -> TieredPartition:

@@ -5,7 +5,7 @@ a key. Each renewal therefore writes a new object with the next *number*, and th
 counts. Old objects are deleted in order, as far as the store allows. So if an object exists after
 its successor was found missing, it is the newest, and reading needs no listing.
 
-Older versions know only one *plain* marker, which they overwrite. It counts if there is no numbered
+A store may also have one *plain* marker, at a fixed key. It counts if there is no numbered
 marker, or if it has changed since the newest one was written. A cluster that writes numbered
 markers also *retires* the plain one, so that an old copy of the cluster does not recognize it.
 Read next: `core.metadata.topics.store_claim`.
@@ -92,7 +92,7 @@ class Markers:
         return self._number
 
     async def write_plain(self, marker: Marker) -> None:
-        """Write the marker for a cluster that still has brokers of an older version."""
+        """Write the plain marker, at its fixed key."""
         await notes.write(self._store, self._plain_key, marker)
 
     async def write(self, marker: Marker, replaces_damage: bool = False) -> None:

@@ -6,7 +6,7 @@ returns to an earlier state, or when a manifest is moved. If a note is lost or d
 time only begins again.
 
 Some stores refuse to overwrite an object, so each note has a new name in the folder `KEY-notes/`.
-The names count down, and the first one is the newest. Older versions wrote one object, `KEY`, which
+The names count down, and the first one is the newest. A single note in the object `KEY`
 counts while the folder is empty. Read next: `tiering.service.cleaner` and `backups.store.catalog`.
 """
 

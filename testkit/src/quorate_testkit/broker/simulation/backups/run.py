@@ -80,7 +80,7 @@ class BackupSimulation(WholeSimulation):
         async def disturbed_step(attempt: Attempt, step: Step) -> None:
             await self._interference.before_step(step)
             if step.subject is Subject.RECORDS:
-                self._acked_at_mark[f"{attempt._uploads.folder}contents"] = len(self.history.acked)
+                self._acked_at_mark[f"{attempt.uploads.folder}contents"] = len(self.history.acked)
             await run_step(attempt, step)
 
         async def disturbed_copy(attempt: Attempt, node_id: int) -> None:

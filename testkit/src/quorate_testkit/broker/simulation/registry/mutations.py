@@ -6,10 +6,11 @@ import msgspec
 import pytest
 
 from quorate_broker.features.registry import service, store
+from quorate_broker.features.registry.log_calls import Append
 from quorate_broker.features.registry.operations import lookups
 from quorate_broker.features.registry.state import State
 from quorate_broker.features.registry.topic import log_leader
-from quorate_broker.features.registry.topic.log_leader import Append, LogLeader
+from quorate_broker.features.registry.topic.log_leader import LogLeader
 
 
 def appends_ignore_the_position(patch: pytest.MonkeyPatch) -> None:

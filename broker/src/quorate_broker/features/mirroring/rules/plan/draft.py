@@ -102,8 +102,6 @@ class Facts:
     number: int = 1
     """A number that identifies a promotion."""
     usage: Usage | None = None
-    is_whole_copy: bool = True
-    """Whether the cluster has the feature level `WHOLE_COPIES`."""
     group_settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     deleted_in_drill: Sequence[Topic] = ()
     """The topics that test instances have deleted. If the request ends drills, `own` has them."""

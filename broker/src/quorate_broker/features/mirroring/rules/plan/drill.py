@@ -32,13 +32,6 @@ _KEEP = "If the applications have moved here already, add --keep-drill"
 def begin(draft: Draft, topic: Topic) -> Beneath | None:
     """Return what a topic keeps beneath its new drill."""
     facts = draft.facts
-    if not facts.is_whole_copy:
-        message = (
-            "a failover would keep all that this drill does, and so would skip records: first "
-            "raise the cluster's feature level"
-        )
-        draft.add("warning", "way-back", message)
-        return None
     drill = draft.mirror.drill
     is_running = facts.deleted_in_drill or any(state_of(one).beneath for one in facts.own)
     if drill is None or not (is_running or drill.rebuilds or drill.number == facts.number):
