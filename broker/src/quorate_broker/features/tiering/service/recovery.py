@@ -1,4 +1,4 @@
-"""Rebuilds tiered partitions from their objects during `quorate-broker recover`.
+"""Rebuilds tiered partitions from their objects during `quorate recover`.
 
 If the store has newer records than the surviving replica, or no replica has survived, the log
 begins anew after the last record in the store. Reading many objects takes longer than a request
