@@ -31,7 +31,8 @@ MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER")
 DEFAULT_MECHANISMS = "SCRAM-SHA-256,SCRAM-SHA-512"
 LISTENER_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{0,62}")
 ASSIGNED = ("{pod_info}", "{told}")
-"""Placeholders for an advertised address that the running broker reads from `pod.info.dir`."""
+"""Placeholders for an advertised address that the running broker reads from `pod.info.dir`. The
+operator writes the second one."""
 
 
 @dataclass(frozen=True, slots=True)

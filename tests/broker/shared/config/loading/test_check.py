@@ -75,10 +75,10 @@ authentication = "none"
         "(allowed: 14 to 2147483647 bytes)",
         "quorate.conf: seeds: each seed must be id@host:port, not 'a:1'",
         "quorate.conf: seeds: id 1 appears twice",
-        "quorate.conf: listeners: [0].protocol is missing; it is one of PLAINTEXT, SSL, "
-        "SASL_PLAINTEXT, SASL_SSL",
         "quorate.conf: listeners: [0].port must be from 1 to 65535, not 0",
         "quorate.conf: listeners: [0].prot is unknown; did you mean port?",
+        "quorate.conf: listeners: [0].protocol is missing; it is one of PLAINTEXT, SSL, "
+        "SASL_PLAINTEXT, SASL_SSL",
         "quorate.conf: listeners: name p appears twice",
     ]
 
@@ -297,6 +297,16 @@ def test_tabs_and_a_trailing_comma_in_a_toml_list_are_accepted(
     path = tmp_path / name
     path.write_text(text, encoding="utf-8")
     assert config.load(path, {}).seeds[1].host == "b"
+
+
+@pytest.mark.parametrize(
+    ("text", "start"), [("\n", "is empty"), ("[1]", "must be one JSON object")]
+)
+def test_a_json_file_needs_an_object(tmp_path: pathlib.Path, text: str, start: str) -> None:
+    path = tmp_path / "quorate.json"
+    path.write_text(text)
+    (found,) = config.find_mistakes(path, {})
+    assert found.text.startswith(start)
 
 
 def test_a_file_in_another_encoding_is_named_with_line_and_byte(tmp_path: pathlib.Path) -> None:

@@ -73,6 +73,8 @@ def _check_depth(table: Table) -> None:
 
 
 def _explain_json(error: json.JSONDecodeError) -> InvalidSyntaxError:
+    if not error.doc.strip():
+        return InvalidSyntaxError('is empty; write one JSON object, such as {"node.id": 1}')
     shown = _show(error.doc.split("\n")[error.lineno - 1], error.colno)
     return InvalidSyntaxError(
         f"{shown} is not valid JSON ({error.msg.removesuffix(' at')}); put names and strings in "
