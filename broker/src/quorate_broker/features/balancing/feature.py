@@ -38,7 +38,7 @@ class BalancingFeature(Feature):
             leaders=parts.leaders,
             replica_manager=parts.replica_manager,
             disk=broker.disk_space,
-            request_sizes=functools.partial(request_sizes, parts),
+            request_sizes=functools.partial(request_sizes, parts.peers, parts.calls),
         )
         return Balancer(
             dynamic_config=parts.dynamic_config,

@@ -116,7 +116,6 @@ class ErasureFeature(Feature):
             dynamic_config=parts.dynamic_config,
             clock=parts.clock,
             random=parts.random,
-            peers=parts.peers,
             controller=parts.controller,
             disks=parts.disks,
             tiering=parts.store,

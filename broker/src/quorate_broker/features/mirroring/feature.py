@@ -117,7 +117,6 @@ class MirrorFeature(Feature):
         local = LocalCluster(
             dynamic_config=parts.dynamic_config,
             clock=parts.clock,
-            peers=parts.peers,
             calls=parts.calls,
             controller=parts.controller,
             context=broker.context,

@@ -78,7 +78,6 @@ class RegistryFeature(Feature):
                 dynamic_config=parts.dynamic_config,
                 clock=parts.clock,
                 random=parts.random,
-                peers=parts.peers,
                 calls=parts.calls,
                 controller=parts.controller,
                 leaders=parts.leaders,

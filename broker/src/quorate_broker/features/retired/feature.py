@@ -70,7 +70,7 @@ class RetiredFeature(Feature):
                 "another history. Ask a broker of the history that you keep",
             )
         disks = tuple(member for member in parts.controller.members if member.node_id == node_id)
-        await parts.controller.command(commands.RetireLostDisks(disks), parts.peers)
+        await parts.controller.command(commands.RetireLostDisks(disks))
 
     async def ask_holder(self, node_id: int, method: Method[Q, R], asked: Q) -> R:
         self._require_member(node_id)

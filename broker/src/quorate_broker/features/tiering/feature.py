@@ -106,7 +106,6 @@ class TieringFeature(Feature):
         uploads = TieredStorage(
             dynamic_config=parts.dynamic_config,
             clock=parts.clock,
-            peers=parts.peers,
             controller=parts.controller,
             leaders=parts.leaders,
             replica_manager=parts.replica_manager,

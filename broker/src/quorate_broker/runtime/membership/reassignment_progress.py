@@ -12,7 +12,6 @@ import asyncio
 import collections
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
 import msgspec
 
@@ -68,7 +67,7 @@ class ReassignmentProgress:
                 *(one.node_id for one in info.incoming),
             }:
                 wanted[each].append(group)
-        sizes = await ask_sizes(self._peers, self._calls, wanted)
+        sizes = await request_sizes(self._peers, self._calls, wanted)
         return [measure_progress(self._leaders, topic, info, sizes) for topic, info in chosen]
 
     def _select_partitions(self, node_id: int | None) -> Iterator[tuple[Topic, PartitionInfo]]:
@@ -83,7 +82,7 @@ class ReassignmentProgress:
         return [one.state.size_bytes if one is not None else 0 for one in found]
 
 
-async def ask_sizes(peers: Peers, calls: Calls, wanted: Mapping[int, Sequence[str]]) -> Sizes:
+async def request_sizes(peers: Peers, calls: Calls, wanted: Mapping[int, Sequence[str]]) -> Sizes:
     """Ask each broker for the sizes of its groups. A silent broker is left out."""
     sizes: dict[tuple[int, str], int] = {}
 
@@ -121,7 +120,3 @@ def measure_progress(
         size_bytes=size,
         moved_bytes=moved,
     )
-
-
-async def request_sizes(parts: Any, wanted: Mapping[int, Sequence[str]]) -> Sizes:
-    return await ask_sizes(parts.peers, parts.calls, wanted)

@@ -169,7 +169,7 @@ class Attempt:
         controller = self.controller
         try:
             async with asyncio.timeout(messages.STEP_TIMEOUT_MS / 1000):
-                await controller.catch_up(self.peers)
+                await controller.catch_up()
         except TimeoutError as error:
             raise BackupError("the leader of the cluster's metadata does not respond") from error
         except KafkaError as error:

@@ -78,10 +78,10 @@ class TopicRestores:
             # A transaction that wrote to a deleted topic of this name would commit without that.
             await self.fencing.fence_writers((name, index) for index in new.assignments or ())
             command = commands.CreateTopics((msgspec.structs.replace(new, name=name),))
-            (result,) = (await self.controller.command(command, self.peers)).results
+            (result,) = (await self.controller.command(command)).results
             if result.code not in (0, ErrorCode.TOPIC_ALREADY_EXISTS):
                 raise KafkaError(ErrorCode.INVALID_REQUEST, result.message)
-            await self.controller.catch_up(self.peers)
+            await self.controller.catch_up()
             if not result.code:
                 old = snapshot.decode(contents.metadata).topics
                 named = [one for one in old if one.name == old_name]

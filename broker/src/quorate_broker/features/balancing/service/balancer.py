@@ -249,7 +249,7 @@ class Balancer:
         if not chosen:
             return []
         command = commands.ReassignPartitions(tuple(chosen.values()))
-        reply = await self.controller.command(command, self.peers)
+        reply = await self.controller.command(command)
         accepted = [move for move, one in zip(chosen, reply.results, strict=True) if not one.code]
         for move in accepted:
             self._started[move.goal] += 1 if move.state == "running" else 0
@@ -271,14 +271,14 @@ class Balancer:
     async def _end_filling(self, plan: Plan) -> None:
         if plan.filled:
             command = commands.EndFilling(tuple(plan.filled))
-            await self.controller.command(command, self.peers)
+            await self.controller.command(command)
         for node_id, share in plan.filled.items():
             log.info("Broker %d has %s", node_id, share)
 
     async def _refill_returned(self, planner: Planner) -> None:
         returned = tuple(sorted({*self._absences.returned, *planner.laggards.recovered}))
         if returned and self.dynamic_config.current.balancer_mode == "on":
-            await self.controller.command(commands.Rebalance(returned), self.peers)
+            await self.controller.command(commands.Rebalance(returned))
             log.info("Brokers %s are back, and get their share of the replicas", list(returned))
         self._absences.returned.clear()
         planner.laggards.recovered.clear()

@@ -151,7 +151,7 @@ class Intake:
     async def _cancel(self, moves: tuple[commands.Reassignment, ...]) -> None:
         if not moves:
             return
-        reply = await self.controller.command(commands.ReassignPartitions(moves), self.peers)
+        reply = await self.controller.command(commands.ReassignPartitions(moves))
         for move, result in zip(moves, reply.results, strict=True):
             if not result.code:
                 log.warning(

@@ -20,7 +20,6 @@ from quorate_broker.features.erasure.shapes import StoreSurveyRequest, StoreSurv
 from quorate_broker.features.tiering.feature import NO_STORE
 from quorate_broker.features.tiering.service.usage import TieredUsage
 from quorate_broker.features.tiering.store.markers import Markers
-from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.environment import OpenStore
 from quorate_broker.runtime.feature_ports import Store
 from quorate_broker.runtime.metadata.controller import Controller
@@ -45,7 +44,6 @@ class OwnStore:
     dynamic_config: DynamicConfig
     clock: ClusterClock
     random: Random
-    peers: Peers
     controller: Controller
     disks: Disks
     tiering: Store
@@ -64,7 +62,7 @@ class OwnStore:
         """Outdated metadata could lack a broker or a topic. Raises KafkaError."""
         try:
             async with asyncio.timeout(CATCH_UP_S):
-                await self.controller.catch_up(self.peers)
+                await self.controller.catch_up()
         except TimeoutError:
             message = "the cluster leader does not respond: see `quorate status`"
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message) from None

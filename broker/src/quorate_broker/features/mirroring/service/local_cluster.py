@@ -23,7 +23,7 @@ from quorate_broker.features.mirroring.rules.progress import Progress
 from quorate_broker.features.mirroring.rules.promotion import Report, Reports
 from quorate_broker.features.mirroring.service import messages
 from quorate_broker.interfaces.net.peers.calls import Calls, Method
-from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.coordinators.groups import OFFSETS_TOPIC
 from quorate_broker.runtime.metadata.controller import Controller
@@ -52,7 +52,6 @@ class LocalCluster:
 
     dynamic_config: DynamicConfig
     clock: ClusterClock
-    peers: Peers
     calls: Calls
     controller: Controller
     context: NodeContext
@@ -79,7 +78,7 @@ class LocalCluster:
     async def command(self, command: commands.Command[R]) -> R:
         """Run a metadata command. On the cluster leader, the image then has its result."""
         controller = self.controller
-        reply = await controller.command(command, self.peers)
+        reply = await controller.command(command)
         await controller.reach(controller.partition.state.high_watermark)
         return reply
 

@@ -101,7 +101,7 @@ class LocalCluster:
         except NoResponse as error:
             raise Unreachable(node_id, str(error)) from None
         except KafkaError as error:
-            if error.code in proxy_addresses.NO_CONSUMERS:
+            if proxy_addresses.is_starting(error):
                 return ABSENT
             raise Unreachable(node_id, error.message or error.code.name) from None
         finally:

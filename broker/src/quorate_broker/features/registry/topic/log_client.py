@@ -23,7 +23,7 @@ from quorate_broker.features.registry.errors import Code, RegistryError
 from quorate_broker.features.registry.log_calls import Chunk, Position
 from quorate_broker.interfaces.kafka.error_messages import message_of
 from quorate_broker.interfaces.net.peers.calls import Calls, Method
-from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.runtime.replicas.replica_manager import group_name
@@ -54,7 +54,6 @@ class LogClient:
     dynamic_config: DynamicConfig
     clock: ClusterClock
     random: Random
-    peers: Peers
     calls: Calls
     controller: Controller
     leaders: Leaders
@@ -134,7 +133,7 @@ class LogClient:
         await self._change(commands.CreateTopics((new,)))
 
     async def _change(self, command: commands.Command[commands.TopicResults]) -> None:
-        result = (await self.controller.command(command, self.peers)).results[0]
+        result = (await self.controller.command(command)).results[0]
         if result.code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
             raise KafkaError(ErrorCode(result.code), result.message)
 

@@ -195,7 +195,7 @@ class StoreOwner:
         is_unknown = store_claim.judge(self._image.store_claim, marker) is StoreState.NOT_OWNER
         if is_unknown and marker != self._foreign:
             try:
-                await self.controller.catch_up(self.peers)
+                await self.controller.catch_up()
             except KafkaError as error:
                 raise StoreError(f"the owner of the store cannot be verified: {error}") from error
             self._foreign = marker
@@ -349,7 +349,7 @@ class StoreOwner:
         log.warning("An administrator has made this cluster the owner of the object store")
 
     async def _take(self, force: bool) -> None:
-        await self.controller.catch_up(self.peers)
+        await self.controller.catch_up()
         try:
             marker = await self._read_marker()
         except notes.DamagedNoteError:
@@ -373,9 +373,9 @@ class StoreOwner:
         if claim == self._image.store_claim:
             return
         claim = replace(claim, version=claim.version + 1)
-        await self.controller.command(commands.ClaimStore(claim), self.peers)
+        await self.controller.command(commands.ClaimStore(claim))
         if self._image.store_claim.version < claim.version:
-            await self.controller.catch_up(self.peers)
+            await self.controller.catch_up()
         if self._image.store_claim != claim:
             message = "another broker has just changed the claim to the object store: try again"
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message)

@@ -25,7 +25,6 @@ from quorate_broker.features.tiering.service.copier import FAILURE_PAUSE_S, Copi
 from quorate_broker.features.tiering.service.leadership import Leadership
 from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.features.tiering.store import tree
-from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.leaders import Leaders
@@ -66,7 +65,6 @@ class TieredStorage:
 
     dynamic_config: DynamicConfig
     clock: ClusterClock
-    peers: Peers
     controller: Controller
     leaders: Leaders
     replica_manager: ReplicaManager
@@ -298,7 +296,7 @@ class TieredStorage:
         if not (leader.log.planned_remote.spans and is_disabled(self._config(topic_id))):
             return
         # With outdated metadata, this broker could miss that tiered storage was enabled again.
-        await self.controller.catch_up(self.peers)
+        await self.controller.catch_up()
         if is_disabled(self._config(topic_id)):
             await leader.commit(RemoteLog(leader.log.planned_start))
             name = leader.partition.name

@@ -98,7 +98,7 @@ class Story(WholeSimulation):
         return result
 
     def command(self, command: commands.Command[T]) -> T:
-        return self.call(lambda one: one.parts.controller.command(command, one.parts.peers))
+        return self.call(lambda one: one.parts.controller.command(command))
 
     def status(self) -> BalancerStatus:
         return self.call(lambda broker: broker.features.balancing.balancer.status())
