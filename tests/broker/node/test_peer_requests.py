@@ -14,6 +14,7 @@ from quorate_broker.core.wire import batch, transaction_marker
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.features.proxy.local import LocalPort
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.node import peer_requests
 from quorate_broker.runtime.coordinators import marker_requests, shared_requests
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -149,7 +150,10 @@ def test_concurrent_transactions_share_a_request_and_keep_their_own_errors(
             )
             assert fenced["t", 0].code is ErrorCode.TRANSACTION_COORDINATOR_FENCED
             assert not any(written)
-            assert (asked.count(shared_requests.METHOD), asked.count(marker_requests.METHOD)) == (
+            assert (
+                asked.count(shared_requests.SHARED_REQUESTS.name),
+                asked.count(marker_requests.END_TRANSACTION.name),
+            ) == (
                 2,
                 0,
             )
@@ -166,11 +170,14 @@ async def test_a_broker_gets_all_markers_of_a_transaction_by_one_request(
     partitions = [("many", index) for index in range(12)]
     asked = []
 
-    async def count(call: peer_requests.Call) -> bytes:
-        asked.append(call.broker.context.me)
-        return await call.broker.context.transactions.marker_requests.serve(call.body)
+    ask = Calls.ask
 
-    monkeypatch.setitem(peer_requests.HANDLERS, marker_requests.METHOD, count)
+    def count(calls: Calls, node_id: int, method: object, *more: Any, **named: Any) -> Any:
+        if method is marker_requests.END_TRANSACTION:
+            asked.append(node_id)
+        return ask(calls, node_id, method, *more, **named)
+
+    monkeypatch.setattr(Calls, "ask", count)
     async with cluster_with_topic(2) as cluster:
         context = cluster.nodes[1].context
         many = commands.NewTopic("many", len(partitions), 1)
@@ -182,7 +189,7 @@ async def test_a_broker_gets_all_markers_of_a_transaction_by_one_request(
         assert sorted(one for group in groups for one in group.partitions) == sorted(partitions)
         for group in groups:
             assert not await requests.write(group, TransactionMarker(7, 1, True, 3), 2)
-        assert asked == [2]
+        assert sorted(asked) == [1, 2]
         other = next(group for group in groups if group.leader_id == 2)
         fenced = TransactionMarker(7, 1, True, 2)
         errors = await requests.write(other, fenced, 2)
@@ -190,8 +197,9 @@ async def test_a_broker_gets_all_markers_of_a_transaction_by_one_request(
         assert {error.code for error in errors.values()} == {
             ErrorCode.TRANSACTION_COORDINATOR_FENCED
         }
-        monkeypatch.setattr(marker_requests, "MAX_PARTITIONS", 5)
-        assert max(len(group.partitions) for group in requests.group(partitions)) == 5
+        with monkeypatch.context() as patch:
+            patch.setattr(marker_requests, "MAX_PARTITIONS", 5)
+            assert max(len(group.partitions) for group in requests.group(partitions)) == 5
         cluster.network.cut(1, 2)
         errors = await requests.write(other, fenced, 2)
         assert {error.code for error in errors.values()} == {ErrorCode.NETWORK_EXCEPTION}

@@ -70,7 +70,7 @@ def test_groups_that_have_used_up_their_share_are_reported_with_an_example():
     account.add("console-consumer-1", 20 * MIB)
     with pytest.raises(KafkaError):
         broker.uses.groups.check_new("console-consumer-2")
-    broker.look(120, memory_watch.SHORT_LOOKS)
+    broker.look(120, memory_watch.SHORT_MEASUREMENTS)
     (condition,) = broker.conditions.own
     expected = "groups take 20 MiB. New groups such as 'console-consumer-2' are refused"
     assert condition.reason == expected
@@ -78,7 +78,7 @@ def test_groups_that_have_used_up_their_share_are_reported_with_an_example():
 
 def test_a_broker_without_a_limit_has_a_budget_for_responses():
     broker = Broker(0)
-    broker.look(5_000, memory_watch.SHORT_LOOKS)
+    broker.look(5_000, memory_watch.SHORT_MEASUREMENTS)
     assert (broker.responses.limit_bytes, broker.conditions.own) == (256 * MIB, ())
 
 
@@ -86,7 +86,7 @@ def test_a_lasting_shortage_names_the_kind_and_the_clients():
     broker = Broker(512)
     for number in range(40):
         broker.responses.hold(number, Holder(MIB, "ann", "frozen"))
-    broker.look(150, memory_watch.SHORT_LOOKS - 1)
+    broker.look(150, memory_watch.SHORT_MEASUREMENTS - 1)
     assert broker.conditions.own == ()
     broker.look(150)
     (condition,) = broker.conditions.own
@@ -142,6 +142,6 @@ def test_members_are_a_kind_of_their_own_and_are_reported_with_an_example():
     account.record_members("share", "workers-1", 20 * MIB)
     with pytest.raises(KafkaError):
         broker.uses.groups.check_member("workers-2")
-    broker.look(120, memory_watch.SHORT_LOOKS)
+    broker.look(120, memory_watch.SHORT_MEASUREMENTS)
     (condition,) = broker.conditions.own
     assert "members take 20 MiB. New members of groups such as 'workers-2'" in str(condition)

@@ -26,6 +26,8 @@ from quorate_broker.core.metadata.security.credentials import Credentials
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.kafka.response_memory import ResponseMemory
+from quorate_broker.interfaces.net.peers.mesh import Mesh
+from quorate_broker.node import maintenance
 from quorate_broker.node.features import Features
 from quorate_broker.node.local_replicas import LocalReplicas
 from quorate_broker.node.recovery import Recovery
@@ -33,17 +35,14 @@ from quorate_broker.node.ticker import Ticker
 from quorate_broker.runtime import loop_watch, memory_watch
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
-from quorate_broker.runtime.coordinators import share_reminders
+from quorate_broker.runtime.coordinators.share_reminders import ShareReminders
 from quorate_broker.runtime.data_path.data_path import DataPath, Extension, Storage, start_extension
 from quorate_broker.runtime.data_path.group_commit import GroupCommit
 from quorate_broker.runtime.feature import JoinedBroker, Tasks
 from quorate_broker.runtime.joined_view import JoinedView
-from quorate_broker.runtime.maintenance import topic_usage
+from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.runtime.maintenance.config_publisher import ConfigPublisher
-from quorate_broker.runtime.maintenance.deleted_topics import DeletedTopicFiles
-from quorate_broker.runtime.maintenance.log_maintenance import LogMaintenance
 from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
-from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.membership.gossip import GossipService
@@ -187,16 +186,39 @@ class Broker:
             flanking_nodes=flanking,
             gossip=self._gossip,
         )
-        self.config_publisher = ConfigPublisher(
-            parts, disks, environment.disk, datadir, self._gossip.send_config_status
+        self.config_publisher = self._build_config_publisher()
+        self._share_reminders = self._build_share_reminders()
+        self._log_maintenance = maintenance.make_log_maintenance(parts, disk_space)
+        self._deleted_topics = maintenance.make_deleted_topic_files(
+            parts, disk_space, datadir, self.replica_reconciler.kept
         )
-        self._log_maintenance = LogMaintenance(parts, disks, disk_space)
-        self._deleted_topics = DeletedTopicFiles(
-            parts, datadir, disk_space, self.replica_reconciler.kept
+        self.space_reclaimer = maintenance.make_space_reclaimer(
+            parts, self.context.groups, self._log_maintenance.retention, self._deleted_topics
         )
-        retention = self._log_maintenance.retention
-        self.space_reclaimer = SpaceReclaimer(
-            parts, self.context, disk_space, retention, self._deleted_topics.free
+        disk_usage.handle(parts.calls, parts.settings.data_dir)
+
+    def _build_config_publisher(self) -> ConfigPublisher:
+        parts = self.parts
+        return ConfigPublisher(
+            dynamic_config=parts.dynamic_config,
+            controller=parts.controller,
+            leaders=parts.leaders,
+            replica_manager=parts.replica_manager,
+            disks=parts.disks,
+            disk=self._resources.environment.disk,
+            datadir=self._resources.datadir,
+            send_gossip=self._gossip.send_config_status,
+        )
+
+    def _build_share_reminders(self) -> ShareReminders:
+        parts = self.parts
+        return ShareReminders(
+            clock=parts.clock,
+            peers=parts.peers,
+            calls=parts.calls,
+            replica_manager=parts.replica_manager,
+            conditions=parts.conditions,
+            context=self.context,
         )
 
     def _build_replica_reconciler(self) -> ReplicaReconciler:
@@ -263,7 +285,21 @@ class Broker:
         )
         self._log_maintenance.leftovers.renew_journal = group_commit.renew_files
         storage = Storage(self.disk_space, resources.ballast, resources.timer, group_commit)
-        self.data_path = DataPath(self.parts, self.context, storage, extension)
+        parts = self.parts
+        assert isinstance(parts.peers, Mesh), "the native data path needs real sockets"
+        self.data_path = DataPath(
+            dynamic_config=parts.dynamic_config,
+            clock=parts.clock,
+            mesh=parts.peers,
+            controller=parts.controller,
+            replica_manager=parts.replica_manager,
+            leaders=parts.leaders,
+            disks=parts.disks,
+            memory=parts.memory,
+            context=self.context,
+            storage=storage,
+            extension=extension,
+        )
         self._replicas.manager.start_lending(self.data_path)
         return self.data_path
 
@@ -299,7 +335,7 @@ class Broker:
                 "settings": self.config_publisher.run(),
                 "transaction markers": self.context.transactions.run(),
                 "share states": self.context.share_sessions.run(),
-                "share reminders": share_reminders.run(parts, self.context),
+                "share reminders": self._share_reminders.run(),
                 "log maintenance": self._log_maintenance.run(),
             }
         )
@@ -323,8 +359,8 @@ class Broker:
 
     async def _forecast_disk(self) -> None:
         if self._resources.settings.pod_info_dir:  # only the operator uses the forecast
-            changed = self._view.refresh_soon
-            await topic_usage.feed_forecast(self.parts, self.disk_space, self._is_copying, changed)
+            meter = maintenance.make_usage_meter(self.parts, self.disk_space)
+            await meter.run(self._is_copying, self._view.refresh_soon)
 
     def _is_copying(self) -> bool:
         me = self._peers.me.node_id

@@ -65,7 +65,7 @@ class Listeners:
         for each in self._servers:
             await each.open()
         ports = HttpPorts(
-            self._stack, self._tasks, self._broker.parts, self._broker.context, security
+            self._stack, self._tasks, self._broker.parts.controller, self._broker.context, security
         )
         for feature in self._broker.features:
             await feature.open_ports(ports)

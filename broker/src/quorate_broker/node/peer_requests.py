@@ -12,23 +12,10 @@ from typing import NoReturn
 
 import msgspec
 
-from quorate_broker.interfaces.kafka.broker_context import BrokerContext
-from quorate_broker.interfaces.net.clients import on_behalf
 from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.node.broker import Broker
 from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.coordinators import (
-    begun_partitions,
-    fencing,
-    marker_requests,
-    open_transactions,
-    share_reminders,
-    share_states,
-    shared_requests,
-    transactions,
-)
 from quorate_broker.runtime.feature import Answer, Feature
-from quorate_broker.runtime.maintenance import disk_usage, dropped_records, read_offsets
 from quorate_broker.runtime.membership import (
     formation,
     joining,
@@ -64,42 +51,12 @@ def _with_parts(serve: Callable[[BrokerComponents, bytes], Answer]) -> Handler:
     return lambda call: serve(call.broker.parts, call.body)
 
 
-def _with_context(serve: Callable[[BrokerContext, bytes], Answer]) -> Handler:
-    return lambda call: serve(call.broker.context, call.body)
-
-
-def _for_client(handler: Handler) -> Handler:
-    """Refuses a request that another broker makes for a client, while this broker is fenced."""
-
-    def serve(call: Call) -> Answer:
-        call.broker.parts.controller.refuse_if_fenced()
-        return handler(call)
-
-    return serve
-
-
 def _refuse_while_starting(call: Call) -> NoReturn:
     raise still_starting()
 
 
 HANDLERS: dict[str, Handler] = {
-    disk_usage.METHOD: _with_parts(disk_usage.serve),
-    dropped_records.METHOD: _with_parts(dropped_records.serve),
     joining.METHOD: _with_parts(joining.serve),
-    marker_requests.METHOD: lambda call: call.broker.context.transactions.marker_requests.serve(
-        call.body
-    ),
-    on_behalf.METHOD: _for_client(_with_context(on_behalf.serve)),
-    open_transactions.METHOD: _with_context(open_transactions.serve),
-    read_offsets.METHOD: _with_context(read_offsets.serve),
-    share_reminders.METHOD: lambda call: share_reminders.serve(
-        call.broker.parts, call.broker.context, call.body
-    ),
-    share_states.METHOD: _with_context(share_states.serve),
-    transactions.METHOD: lambda call: call.broker.context.transactions.serve(call.body),
-    fencing.METHOD: lambda call: call.broker.context.transactions.fencing.serve(call.body),
-    begun_partitions.METHOD: lambda call: call.broker.context.transactions.begun.serve(call.body),
-    shared_requests.METHOD: lambda call: call.broker.context.transactions.serve_shared(call.body),
     # This method is refused until its component starts and calls `PeerRequests.register`.
     formation.METHOD: _refuse_while_starting,
 }

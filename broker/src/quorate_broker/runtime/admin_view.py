@@ -41,7 +41,6 @@ from quorate_broker.interfaces.admin.view import (
 )
 from quorate_broker.interfaces.net.clients.server import Server
 from quorate_broker.runtime import scan_interval
-from quorate_broker.runtime.coordinators import open_transactions
 from quorate_broker.runtime.joined_view import JoinedView
 from quorate_broker.runtime.maintenance import disk_usage
 from quorate_broker.runtime.membership import (
@@ -309,14 +308,10 @@ class NodeView:
         return await self._member.recovery.recover(lost, begin_empty)
 
     async def list_transactions(self) -> list[OpenTransaction]:
-        parts = self._member.parts
-        context = self._member.context
-        return await open_transactions.of_cluster(parts, context)
+        return await self._member.context.open_transactions.of_cluster()
 
     async def partition_transactions(self, topic: str, index: int) -> list[PartitionTransaction]:
-        parts = self._member.parts
-        context = self._member.context
-        return await open_transactions.of_partition(parts, context, topic, index)
+        return await self._member.context.open_transactions.of_partition(topic, index)
 
     def controller_status(self) -> ControllerStatus:
         controller = self._member.parts.controller
@@ -360,4 +355,7 @@ class NodeView:
         return found | proxy_addresses.of_flanking(nodes, self.settings)
 
     async def other_disks(self) -> Mapping[int, DiskSpace]:
-        return await disk_usage.of_others(self._joined.parts) if self._joined else {}
+        if self._joined is None:
+            return {}
+        parts = self._joined.parts
+        return await disk_usage.of_others(parts.calls, parts.peers, parts.controller.image.brokers)

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import random
-import uuid
 from dataclasses import dataclass, field
 
 from quorate_broker.core.metadata.conditions import Conditions
-from quorate_broker.core.partition.shared_appends import SharingHost
 from quorate_broker.core.quotas.quota_manager import QuotaManager
 from quorate_broker.interfaces.kafka.request_gate import RequestGate
 from quorate_broker.interfaces.kafka.response_memory import ResponseMemory
@@ -49,8 +47,6 @@ class BrokerComponents:
     response_memory: ResponseMemory = field(default_factory=ResponseMemory)
     conditions: Conditions = field(default_factory=Conditions)
     compaction: CompactionReport = field(default_factory=CompactionReport)
-    transaction_hosts: dict[tuple[uuid.UUID, int], SharingHost] = field(default_factory=dict)
-    """The hosts of the transaction coordinators, by their partition of `__transaction_state`."""
 
     @property
     def settings(self) -> config.Settings:

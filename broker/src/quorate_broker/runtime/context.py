@@ -9,6 +9,7 @@ from __future__ import annotations
 import typing
 import uuid
 
+from quorate_broker.core.groups.group_memory import GroupMemory
 from quorate_broker.core.log.remote_log import RemoteReads
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image, Topic
@@ -32,13 +33,17 @@ from quorate_broker.interfaces.kafka.response_memory import ResponseMemory
 from quorate_broker.interfaces.kafka.share.sessions import ShareSessions
 from quorate_broker.interfaces.kafka.topics.recent_deletions import RecentDeletions
 from quorate_broker.interfaces.kafka.transactions.producer_connections import ProducerConnections
+from quorate_broker.interfaces.net.clients import on_behalf
 from quorate_broker.interfaces.net.clients.server import ClientMemory
 from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.dead_letters import DeadLetters
 from quorate_broker.runtime.coordinators.groups import GroupCoordinators
+from quorate_broker.runtime.coordinators.log_ends import LogEnds
 from quorate_broker.runtime.coordinators.marker_requests import MarkerRequests
+from quorate_broker.runtime.coordinators.open_transactions import OpenTransactions
 from quorate_broker.runtime.coordinators.share_states import ShareStates
+from quorate_broker.runtime.coordinators.shared_requests import SharedRequests
 from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
 from quorate_broker.runtime.memory_watch import Uses
@@ -66,7 +71,50 @@ def _make_tokens(parts: BrokerComponents) -> Tokens:
     """Import `Tokens` on demand: importing its HTTP client takes a quarter of the startup time."""
     from quorate_broker.runtime.security.tokens import Tokens
 
-    return Tokens(parts.settings, parts.clock, lambda: parts.controller.image.feature_level)
+    return Tokens(parts.settings, parts.clock)
+
+
+def _make_groups(parts: BrokerComponents) -> GroupCoordinators:
+    return GroupCoordinators(
+        dynamic_config=parts.dynamic_config,
+        clock=parts.clock,
+        random=parts.random,
+        controller=parts.controller,
+        log_ends=LogEnds(parts.replica_manager),
+        memory=GroupMemory(parts.memory.group_bytes()),
+    )
+
+
+def _make_lending(
+    parts: BrokerComponents, groups: GroupCoordinators, extension: DataPath
+) -> TransactionLending:
+    return TransactionLending(
+        node_id=parts.settings.node_id,
+        clock=parts.clock,
+        controller=parts.controller,
+        replica_manager=parts.replica_manager,
+        groups=groups,
+        borrower=extension,
+    )
+
+
+def _make_transactions(
+    parts: BrokerComponents, context: NodeContext, lending: TransactionLending | None
+) -> TransactionCoordinators:
+    """The markers are written through `context`, which in turn holds the coordinators."""
+    shared = SharedRequests(parts.calls, parts.settings.node_id)
+    return TransactionCoordinators(
+        dynamic_config=parts.dynamic_config,
+        clock=parts.clock,
+        calls=parts.calls,
+        controller=parts.controller,
+        leaders=parts.leaders,
+        replica_manager=parts.replica_manager,
+        memory=parts.memory,
+        shared=shared,
+        marker_requests=MarkerRequests(shared, context, lending),
+        lending=lending,
+    )
 
 
 class NodeContext:
@@ -90,15 +138,14 @@ class NodeContext:
             self, parts.calls, parts.controller.refuse_if_fenced
         )
         self._quorum = MetadataQuorum(parts.controller, parts.calls, parts.clock)
-        self.groups = groups = GroupCoordinators(parts)
+        self.groups = groups = _make_groups(parts)
         self.coordinate = groups.coordinate
         self.coordinate_all = groups.coordinate_all
         self.ensure_internal_topic = groups.ensure_topic
-        lending = None if extension is None else TransactionLending(parts, groups, extension)
+        lending = None if extension is None else _make_lending(parts, groups, extension)
         self.transaction_lending = lending
-        # The markers are written through this context, which in turn holds the coordinators.
-        marker_requests = MarkerRequests(parts, self, lending)
-        self.transactions = TransactionCoordinators(parts, marker_requests, lending)
+        self.transactions = _make_transactions(parts, self, lending)
+        self.open_transactions = OpenTransactions(parts.calls, self)
         self.authorizer = authorizer
         settings = parts.settings
         has_issuer = bool(settings.sasl_oauthbearer_jwks_endpoint_url)
@@ -123,8 +170,8 @@ class NodeContext:
             self.transactions.measure_memory,
         )
         self.share_sessions = ShareSessions()
-        self.share_states = ShareStates(parts, self)
-        self.dead_letters = DeadLetters(parts, self, self.forwarded_appends)
+        self.share_states = ShareStates(parts.calls, self)
+        self.dead_letters = DeadLetters(self, parts.disks, self.forwarded_appends)
         self.client_metrics = ClientMetrics(lambda: new_uuid(parts.random))
         self.recent_deletions = RecentDeletions()
         self.commit_log = CommitLog()
@@ -132,6 +179,7 @@ class NodeContext:
         self.metadata_cache = MetadataCache(
             RecentBrokers(parts.clock.monotonic_ms()), PartitionAnswers(self.leaders_of)
         )
+        on_behalf.handle(parts.calls, self, parts.controller.refuse_if_fenced)
 
     @property
     def settings(self) -> config.Settings:

@@ -28,16 +28,21 @@ from quorate_broker.shared import portability
 log = logging.getLogger("quorate_broker.memory_watch")
 
 INTERVAL_S = 1.0
-SHORT_LOOKS = 20
-"""Memory is reported when it was short at so many looks in a row. A burst is no trouble."""
-REWORD_LOOKS = 60
-"""The report changes only once in so many looks, because all brokers pass on each change."""
-TRIM_LOOKS = 10
+"""The interval between two measurements of the process's memory."""
+SHORT_MEASUREMENTS = 20
+"""The number of consecutive measurements that must find memory short before the broker reports it.
+A short burst of traffic therefore causes no report."""
+MEASUREMENTS_PER_REPORT = 60
+"""The number of measurements between two updates of the report's text. Updates are rare, because
+all brokers pass on each of them."""
+MEASUREMENTS_PER_TRIM = 10
+"""The least number of measurements between two trims, unless memory is scarce. A trim returns the
+allocator's free memory to the operating system."""
 TRIM_BYTES = 16 << 20
-"""Free memory is returned after the process has grown by this much, and its traffic has ebbed.
-Returning it under load would only cost page faults."""
+"""The change in memory use that makes a trim worthwhile. The trim waits until the traffic has
+ebbed, because under load it would only cost page faults."""
 SCARCE_TRIM_BYTES = 4 << 20
-"""While memory is scarce, a smaller change is enough. Free memory would displace clients."""
+"""Replaces `TRIM_BYTES` while memory is scarce, because untrimmed memory then displaces clients."""
 RESPONSES = "responses"
 REQUESTS = "requests"
 CONNECTIONS = "connections"
@@ -46,8 +51,8 @@ MEMBERS = "members"
 PRODUCERS = "producers"
 OTHER = "other"
 _CERTAIN_PARTS = {CONNECTIONS: 2, GROUPS: 4, PRODUCERS: 4}
-"""Each kind keeps this part of its share in a full process. Groups and producers may exceed their
-limits by half, and stay after their clients have left."""
+"""The divisor of each kind's share that gives the memory it may use even in a full process. Groups
+and producers get less, because they may exceed their limits by half, and outlast their clients."""
 _NAME_LENGTH = 100
 
 
@@ -84,8 +89,8 @@ class MemoryWatch:
         self._budget = budget
         self._uses = uses
         self._conditions = conditions
-        self._short_looks = 0
-        self._untrimmed_looks = 0
+        self._short_count = 0
+        self._untrimmed_count = 0
         self._least_bytes = 0
         """The lowest resident memory since free memory was last returned, or 0."""
         self._most_traffic_bytes = 0
@@ -114,12 +119,15 @@ class MemoryWatch:
         if kind is not None:
             self._report(kinds, kind)
         else:
-            self._short_looks = 0
+            self._short_count = 0
             self._conditions.clear(Trouble.MEMORY_SHORT)
         return self._is_trim_due(resident, traffic + kinds[CONNECTIONS], is_full)
 
     def _fit_state(self, kinds: Mapping[str, int], other_bytes: int) -> None:
-        """Idle producers can be forgotten. Connections and groups only stop growing."""
+        """Fit the limits of connections, groups and producers to the memory that is left.
+
+        Only the limit of producers may fall below their use, because idle ones can be forgotten.
+        """
         uses = self._uses
 
         def fit(kind: str, share: int) -> int:
@@ -147,7 +155,7 @@ class MemoryWatch:
         return GROUPS if uses.groups.used_bytes >= uses.groups.limit_bytes else None
 
     def _is_trim_due(self, resident: int, traffic_bytes: int, is_full: bool) -> bool:
-        self._untrimmed_looks += 1
+        self._untrimmed_count += 1
         self._least_bytes = min(self._least_bytes or resident, resident)
         self._most_traffic_bytes = max(self._most_traffic_bytes, traffic_bytes)
         changed_bytes = max(resident - self._least_bytes, self._most_traffic_bytes - traffic_bytes)
@@ -156,22 +164,22 @@ class MemoryWatch:
         else:
             has_ebbed = 2 * traffic_bytes <= self._most_traffic_bytes
             is_due = has_ebbed and changed_bytes >= TRIM_BYTES
-            is_due &= self._untrimmed_looks >= TRIM_LOOKS
+            is_due &= self._untrimmed_count >= MEASUREMENTS_PER_TRIM
         if not is_due:
             return False
-        self._untrimmed_looks = self._least_bytes = 0
+        self._untrimmed_count = self._least_bytes = 0
         self._most_traffic_bytes = traffic_bytes
         return True
 
     def _report(self, kinds: Mapping[str, int], kind: str) -> None:
-        self._short_looks += 1
-        reported_looks = self._short_looks - SHORT_LOOKS
-        if reported_looks < 0 or reported_looks % REWORD_LOOKS:
+        self._short_count += 1
+        reported_count = self._short_count - SHORT_MEASUREMENTS
+        if reported_count < 0 or reported_count % MEASUREMENTS_PER_REPORT:
             return
         what = "partitions and caches" if kind == OTHER else kind
         reason = f"{what.replace('_', ' ')} take {kinds[kind] >> 20} MiB{self._name_clients(kind)}"
         self._conditions.report(Condition(Trouble.MEMORY_SHORT, reason))
-        if not reported_looks:
+        if not reported_count:
             log.warning("Memory is short: %s", reason)
 
     def _name_clients(self, kind: str) -> str:

@@ -444,9 +444,7 @@ def test_tokens_need_an_issuer_and_an_audience() -> None:
     assert "only sent over TLS" in find("sasl.oauthbearer.jwks.endpoint.url=http://issuer", token)
 
 
-def test_a_token_with_groups_waits_until_all_brokers_know_groups(tmp_path: pathlib.Path) -> None:
-    node, tokens = make(tmp_path, jwks(a=RSA_KEY), sasl_oauthbearer_groups_claim_name="teams")
+def test_a_token_names_the_groups_of_its_user(tmp_path: pathlib.Path) -> None:
+    _, tokens = make(tmp_path, jwks(a=RSA_KEY), sasl_oauthbearer_groups_claim_name="teams")
     step = CheckToken(sign(teams=["a"]))
     assert asyncio.run(tokens.check(step)).groups == {"a"}
-    with pytest.raises(AuthenticationUnavailable, match="feature level 13"):
-        asyncio.run(Tokens(node.settings, node.clock, lambda: 12).check(step))

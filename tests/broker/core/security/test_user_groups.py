@@ -7,7 +7,7 @@ import httpx
 import pytest
 from msgspec.structs import replace
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.commands import UserChange
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.security import users
@@ -53,15 +53,6 @@ def test_the_groups_of_the_token_and_the_stored_ones_count_together():
     assert (may_read(), may_read("interns")) == (True, False)
     change(node, UserChange("alice", (), (), {}))
     assert not may_read()
-
-
-def test_older_brokers_get_neither_members_nor_denials_that_they_would_ignore():
-    node, refused = StubNode(), ErrorCode.UNSUPPORTED_VERSION
-    node.image.feature_level = records.USER_GROUPS - 1
-    assert node.decide(commands.CreateAcls((INTERNS,))).code == refused
-    member = UserChange("alice", acls=(allow(READ),), groups=("interns",))
-    assert change(node, member, UserChange("bob", managed_by="a")) == [refused, 0]
-    assert (len(node.image.acls), node.image.user_managers) == (0, {"bob": "a"})
 
 
 @pytest.mark.parametrize("groups", [("",), ("*",), ("Group:a",), ("a\n",), ("a", "b", "c")])

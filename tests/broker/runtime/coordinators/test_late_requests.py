@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 
 from quorate_broker.core.metadata.commands import CreateTopics, NewTopic
-from quorate_broker.core.metadata.records import KAFKA_API
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import offset_fetch
@@ -125,7 +124,6 @@ async def running() -> AsyncIterator[Producer]:
     async with running_cluster(1, *one_each) as cluster:
         context = cluster.nodes[1].context
         await context.controller(CreateTopics((NewTopic("t", 1, 1),)))
-        await cluster.until(lambda: context.image.feature_level >= KAFKA_API)
         await context.transactions.ensure_topic()
         await context.ensure_internal_topic()
         async with serving(context) as server:  # type: ignore[arg-type]

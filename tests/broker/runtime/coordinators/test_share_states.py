@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from quorate_broker.core.groups import placement
 from quorate_broker.core.groups.share import commands
-from quorate_broker.core.metadata import records
 from quorate_broker.runtime.coordinators.share_states import MAX_SAVES
 from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.harnesses.in_process_cluster import cluster_with_topic
@@ -41,10 +40,7 @@ async def read_starts(coordinator):
     return [one.offset for one in sorted(found, key=lambda one: one.partition)]
 
 
-@pytest.mark.parametrize(("is_upgraded", "batches"), [(True, 2), (False, PARTITIONS - 1)])
-async def test_saves_share_batches_and_fail_one_by_one(monkeypatch, is_upgraded, batches):
-    if not is_upgraded:
-        monkeypatch.setattr(records, "SHARE_BATCHES", records.FEATURE_LEVEL + 1)
+async def test_saves_share_batches_and_fail_one_by_one():
     async with running() as (send, saves, coordinator):
         log = coordinator.partition(coordinator.image.topics[placement.TOPIC].id, 0)
         before = log.state.next_offset
@@ -53,7 +49,7 @@ async def test_saves_share_batches_and_fail_one_by_one(monkeypatch, is_upgraded,
         assert replies.pop(1).code == ErrorCode.FENCED_LEADER_EPOCH
         assert {reply.start for reply in replies} == {7}
         assert await read_starts(coordinator) == [7, 0, *[7] * (PARTITIONS - 2)]
-        assert len(log.read(before, 1 << 20)) == batches
+        assert len(log.read(before, 1 << 20)) == 2
 
 
 async def test_the_other_saves_can_be_retried_if_the_first_one_is_cancelled():

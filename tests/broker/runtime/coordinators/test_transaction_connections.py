@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator
 import pytest
 
 from quorate_broker.core.metadata.commands import CreateTopics, NewTopic
-from quorate_broker.core.metadata.records import KAFKA_API
 from quorate_broker.core.wire.messages.describe_transactions import DescribeTransactionsRequest
 from quorate_broker.core.wire.messages.end_txn import EndTxnRequest
 from quorate_broker.core.wire.records import Record
@@ -38,7 +37,6 @@ async def connected() -> AsyncIterator[tuple[Gateway, KafkaClient]]:
     async with running_cluster(1, *one_each, served) as cluster:
         context = cluster.nodes[1].context
         await context.controller(CreateTopics((NewTopic("t", 1, 1),)))
-        await cluster.until(lambda: context.image.feature_level >= KAFKA_API)
         await context.transactions.ensure_topic()
         await context.ensure_internal_topic()
         async with serving(context) as server:  # type: ignore[arg-type]

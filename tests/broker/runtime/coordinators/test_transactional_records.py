@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator
 import pytest
 
 from quorate_broker.core.metadata.commands import CreateTopics, NewTopic
-from quorate_broker.core.metadata.records import KAFKA_API
 from quorate_broker.core.partition import admission
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.transactions import commands
@@ -110,7 +109,6 @@ async def running(version: int) -> AsyncIterator[Bank]:
     ):
         context = cluster.nodes[1].context
         await context.controller(CreateTopics((NewTopic("t", 1, 2),)))
-        await cluster.until(lambda: context.image.feature_level >= KAFKA_API)
         await context.transactions.ensure_topic()
         yield Bank(cluster, version)
 

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from quorate_broker.core.metadata.commands import CreateTopics, DeleteTopics, NewTopic
-from quorate_broker.core.metadata.records import KAFKA_API
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.transactions import commands
 from quorate_broker.core.transactions.records import TOPIC
@@ -90,7 +89,6 @@ async def running(nodes: int, *settings: str) -> AsyncIterator[Transactions]:
         transactions = Transactions(cluster)
         context = cluster.nodes[1].context
         await context.controller(CreateTopics((NewTopic("t", 2, 1),)))
-        await cluster.until(lambda: context.image.feature_level >= KAFKA_API)
         await context.transactions.ensure_topic()
         yield transactions
 

@@ -19,7 +19,6 @@ from quorate_broker.core.log.append_journal import blocks, replay
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import OsDisk
 from quorate_broker.core.log.disk_layers.read_errors import ReadErrors
-from quorate_broker.core.metadata import records
 from quorate_broker.runtime import environment
 from quorate_testkit.broker.clients.busy_clients import VERSION, BusyProducer
 from quorate_testkit.broker.clients.kafka_client import produce_request, some_batch, until
@@ -249,14 +248,10 @@ def test_a_block_whose_sync_fails_is_not_acknowledged_and_stops_the_broker(tmp_p
     run(tmp_path, test)
 
 
-@pytest.mark.parametrize(
-    "setting",
-    [f"feature.level.known={records.APPEND_JOURNAL - 1}", "log.append.journal.enable=false"],
-)
-def test_without_the_journal_the_directory_keeps_the_first_format(tmp_path, setting):
+def test_without_the_journal_the_directory_keeps_the_first_format(tmp_path):
     async def test(_, producer):
         await write_to_all(producer)
         assert not (find_root(tmp_path) / blocks.FOLDER).exists()
 
-    run(tmp_path, test, setting)
+    run(tmp_path, test, "log.append.journal.enable=false")
     assert read_format(find_root(tmp_path)) == 1

@@ -3,7 +3,6 @@
 import asyncio
 import pathlib
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.wire import batch
 from quorate_testkit.broker.clients.busy_clients import VERSION
 from quorate_testkit.broker.clients.kafka_client import produce_request, some_batch, until
@@ -18,7 +17,6 @@ def test_a_lent_log_is_uploaded_and_lent_again(tmp_path: pathlib.Path) -> None:
 
     async def main() -> tuple[bytes, int]:
         async with real_node.running(tmp_path, f"object.store.url={store}", *SETTINGS) as broker:
-            await until(lambda: broker.node.context.image.feature_level >= records.TIERED_STORAGE)
             topic = await broker.create_topic(
                 "t", remote_storage_enable="true", local_retention_bytes="1", retention_ms="-1"
             )

@@ -13,7 +13,7 @@ from typing import cast
 import pytest
 
 from quorate_broker.core.groups.coordinator import Coordinator
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.topics.append_rules import append_rules
 from quorate_broker.core.partition.write_caching import WriteCaching
 from quorate_broker.core.quotas.rates import Windows
@@ -398,7 +398,6 @@ async def transactions_topic(one: Running) -> None:
     context = one.single.node.context
     values = {"partitions": "3", "factor": "2", "bytes": "2097152"}
     await one.set(next(value for part, value in values.items() if part in one.name))
-    await one.single.until(lambda: context.image.feature_level >= records.KAFKA_API)
     if "factor" in one.name:
         with pytest.raises(KafkaError):
             await context.transactions.ensure_topic()
@@ -415,7 +414,6 @@ def of_transactions(field: str) -> Callable[[Running], Awaitable[None]]:
 
     async def row(one: Running) -> None:
         context = one.single.node.context
-        await one.single.until(lambda: context.image.feature_level >= records.KAFKA_API)
         await context.transactions.ensure_topic()
         hosts = context.transactions._hosts
         await one.single.until(lambda: any(host.machine for host in hosts.values()))
@@ -679,12 +677,3 @@ def test_a_restart_is_requested_only_after_the_new_setting_is_on_the_disk() -> N
     cluster_id = ""
     virtual_time.run(main())
     assert all(standing.version == version for standing, version in kept), kept
-
-
-async def test_a_broker_of_an_older_version_keeps_its_feature_level_and_uses_its_file() -> None:
-    overrides = ("feature.level.known=2", "num.partitions=6")
-    async with running_node(SimDisk(random.Random(1)), *overrides) as single:
-        assert single.node.context.image.feature_level == records.OLDEST
-        assert single.parts.settings.num_partitions == 6
-        with pytest.raises(KafkaError, match="feature level 2"):
-            await Running(single, "num.partitions").set("7")

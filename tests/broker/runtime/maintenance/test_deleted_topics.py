@@ -27,7 +27,6 @@ A, B, C = (uuid.UUID(int=number) for number in (1, 2, 3))
 @contextlib.asynccontextmanager
 async def running(*overrides: str) -> AsyncIterator[SingleNode]:
     async with running_node(SimDisk(random.Random(1)), *overrides) as single:
-        await at_level(single)
         yield single
 
 
@@ -64,7 +63,6 @@ def test_a_topic_that_is_too_large_by_itself_does_not_cost_the_others() -> None:
 async def test_a_topic_is_restored_after_a_restart() -> None:
     disk = SimDisk(random.Random(1))
     async with running_node(disk) as single:
-        await at_level(single)
         topic = await deleted(single, "t")
     async with running_node(disk) as single:
         context = single.node.context

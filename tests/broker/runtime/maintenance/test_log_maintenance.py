@@ -20,6 +20,7 @@ from quorate_broker.core.partition.replica import CorruptReplica
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
+from quorate_broker.node.maintenance import make_log_maintenance
 from quorate_broker.runtime.maintenance.log_maintenance import LogMaintenance, compaction, retention
 from quorate_broker.runtime.maintenance.log_maintenance.compaction import ByteRateLimit
 from quorate_testkit.broker.fakes import virtual_time
@@ -41,7 +42,7 @@ def run(
     async def main() -> None:
         chosen = ("log.preallocate.bytes=0", "log.cleaner.enable=false", *overrides)
         async with running_node(disk, *chosen) as single:
-            keeping = LogMaintenance(single.parts, single.node._disks, single.disk_space)
+            keeping = make_log_maintenance(single.parts, single.disk_space)
             await test(single, keeping)
 
     virtual_time.run(main())
@@ -476,7 +477,7 @@ def test_temporary_files_cause_no_deletion_and_no_refused_write(policy: str) -> 
         single.workers.held = held = []
         cleaning = asyncio.ensure_future(keeping.compaction.clean(topic, table))
         await single.until(lambda: held)
-        with mock.patch.object(keeping.compaction, "_is_pinned", return_value=True):
+        with mock.patch.object(keeping.compaction.logs, "is_pinned", return_value=True):
             held.pop()()  # a backup delays the swap
             await virtual_time.advance(10)
             assert single.disk.free_bytes("/") < single.disk_space.reserve_bytes

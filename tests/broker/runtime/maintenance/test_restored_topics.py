@@ -9,7 +9,6 @@ import pytest
 
 from quorate_broker.core.groups import commands as groups
 from quorate_broker.core.metadata import commands
-from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_broker.core.raft.messages import HardState
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
@@ -28,7 +27,7 @@ EVERYONE = (1, 2, 3)
 async def running(*overrides: str) -> AsyncIterator[InProcessCluster]:
     async with cluster_with_topic(3, *overrides) as cluster:
         images = [node.context.image for node in cluster.nodes.values()]
-        await cluster.until(lambda: all(one.feature_level >= STORAGE_CARE for one in images))
+        await cluster.until(lambda: all(one.cluster_id for one in images))
         yield cluster
 
 

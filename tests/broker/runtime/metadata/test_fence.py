@@ -110,7 +110,7 @@ async def test_a_broker_that_lacks_a_change_hands_over_and_refuses_until_it_has_
         assert not node._view.ready
         assert node._authorization.acls() is None
         with pytest.raises(AuthenticationUnavailable, match="has lacked a change"):
-            HttpPorts(None, None, node.parts, node.context, None).find_authenticator()
+            HttpPorts(None, None, node.parts.controller, node.context, None).find_authenticator()
         produce = forwarded_appends.Produce("", 0, 1_000)
         for name, request in (
             ("kafka-request", on_behalf.RunRequest("", "", "", 0, 0, b"")),

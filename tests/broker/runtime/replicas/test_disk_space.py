@@ -92,7 +92,7 @@ def unknown_offsets(monkeypatch: pytest.MonkeyPatch) -> None:
     async def fail(*_: object) -> None:
         raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "no coordinator")
 
-    monkeypatch.setattr(read_offsets, "find", fail)
+    monkeypatch.setattr(read_offsets.ReadOffsets, "find", fail)
 
 
 @pytest.mark.usefixtures("unknown_offsets")

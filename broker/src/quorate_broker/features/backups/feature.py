@@ -15,7 +15,6 @@ from quorate_broker.features.backups.service import messages
 from quorate_broker.features.backups.service.last_backup import LastBackup
 from quorate_broker.features.backups.shapes import RetentionHold, no_restore
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.coordinators.fencing import Fencing
 from quorate_broker.runtime.feature import (
     Feature,
     JoinedBroker,
@@ -160,7 +159,7 @@ class BackupFeature(Feature):
             resources=broker.resources,
             store=store,
             sender=sender,
-            fencing=Fencing(parts),
+            fencing=broker.context.transactions.fencing,
         )
         topic_builder = TopicBuilder(
             dynamic_config=parts.dynamic_config,

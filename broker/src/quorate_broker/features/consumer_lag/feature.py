@@ -6,6 +6,8 @@ import functools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from quorate_broker.core.metadata.image import Topic
+from quorate_broker.core.partition.partition import Partition
 from quorate_broker.features.consumer_lag.counters import ConsumerGroupCounters
 from quorate_broker.features.consumer_lag.group_explanation import EXPLAIN_GROUP, GroupExplainer
 from quorate_broker.features.consumer_lag.lag_monitor import LagMonitor
@@ -46,7 +48,10 @@ class ConsumerLagFeature(Feature):
     @functools.cached_property
     def _queue_states(self) -> QueueStates:
         parts = self.broker.parts
-        forecast_of = functools.partial(Forecast, parts)
+
+        def forecast_of(topic: Topic, partition: Partition) -> Forecast:
+            return Forecast(topic, partition, parts.settings, parts.clock.expiry_ms())
+
         return QueueStates(
             parts.peers, parts.calls, parts.replica_manager, self.broker.context, forecast_of
         )

@@ -87,7 +87,7 @@ class ProxyFeature(Feature):
     def _load_backend(self) -> LocalBackend:
         from quorate_broker.features.proxy.reading.on_broker import LocalBackend
 
-        return LocalBackend(self.broker.context, self.broker.parts.peers)
+        return LocalBackend(self.broker.context, self.broker.parts.calls)
 
     def _load_cluster(self, reading: Reading) -> LocalCluster:
         from quorate_broker.features.proxy.consumers.on_broker import LocalCluster

@@ -9,13 +9,12 @@ from __future__ import annotations
 import msgspec
 
 from quorate_broker.core.transactions.transaction import Partition, Transaction
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.coordinators.shared_requests import SharedRequests
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared.errors import KafkaError
-
-METHOD = "list-begun-partitions"
-TIMEOUT_MS = 5_000
 
 
 class ListBegun(msgspec.Struct, frozen=True):
@@ -25,12 +24,19 @@ class ListBegun(msgspec.Struct, frozen=True):
     partitions: list[Partition]
 
 
+LIST_BEGUN = Method[ListBegun, list[Partition]]("list-begun-partitions", timeout_ms=5_000)
+
+
 class BegunPartitions:
     """Asks the leaders for this broker's coordinators, and answers other brokers."""
 
-    def __init__(self, parts: BrokerComponents) -> None:
-        self._parts = parts
-        self._requests = SharedRequests(parts, METHOD, TIMEOUT_MS)
+    def __init__(
+        self, shared: SharedRequests, controller: Controller, replica_manager: ReplicaManager
+    ) -> None:
+        self._shared = shared
+        self._controller = controller
+        self._replica_manager = replica_manager
+        shared.handle(LIST_BEGUN, self._list_begun)
 
     async def complete(self, known: Transaction) -> Transaction:
         """Adds each permitted partition, unless its leader says that nothing was written to it."""
@@ -42,23 +48,15 @@ class BegunPartitions:
         return msgspec.structs.replace(known, partitions=partitions, permitted={})
 
     async def _ask(self, node_id: int, asked: ListBegun) -> list[Partition]:
-        if node_id == self._parts.settings.node_id:
-            return self._list_begun(asked)
         try:
-            answer = await self._requests.request(node_id, msgspec.msgpack.encode(asked))
-        except (PeerLost, TimeoutError, KafkaError):
+            return await self._shared.ask(node_id, LIST_BEGUN, asked)
+        except (NoResponse, KafkaError):
             return asked.partitions
-        return msgspec.msgpack.decode(answer, type=list[Partition])
-
-    async def serve(self, body: bytes) -> bytes:
-        """Respond to a `ListBegun` request. Raises MsgspecError."""
-        asked = msgspec.msgpack.decode(body, type=ListBegun)
-        return msgspec.msgpack.encode(self._list_begun(asked))
 
     def _list_begun(self, asked: ListBegun) -> list[Partition]:
         def may_have_begun(name: str, index: int) -> bool:
-            topic = self._parts.controller.image.topics.get(name)
-            led = None if topic is None else self._parts.replica_manager.peek(topic.id, index)
+            topic = self._controller.image.topics.get(name)
+            led = None if topic is None else self._replica_manager.peek(topic.id, index)
             if led is None or not led.is_leader:
                 return True
             return led.state.has_open_transaction(asked.producer_id)

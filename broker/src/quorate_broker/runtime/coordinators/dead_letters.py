@@ -12,8 +12,8 @@ from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.wire import batch
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.kafka.context import Context
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas import forwarded_appends
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared.config.definitions.topic_config import ACCEPTS_DEAD_LETTERS
 from quorate_broker.shared.config.group_configs import find_wrong_prefix
@@ -32,14 +32,11 @@ class DeadLetters:
     """Implements `kafka.share.shared_partition.DeadLetters`."""
 
     def __init__(
-        self,
-        parts: BrokerComponents,
-        context: BrokerContext,
-        appends: forwarded_appends.ForwardedAppends,
+        self, context: BrokerContext, disks: Disks, appends: forwarded_appends.ForwardedAppends
     ) -> None:
-        self._appends = appends
-        self._parts = parts
         self._context = context
+        self._disks = disks
+        self._appends = appends
         self.written = 0
         self.failed_writes = 0
 
@@ -55,7 +52,7 @@ class DeadLetters:
         topic = await self._find_topic(name)
         max_bytes = context.batch_appender.rules_of(context.settings, topic).max_message_bytes
         now_ms = context.clock.wall_ms()
-        built, last = await self._parts.disks.submit(
+        built, last = await self._disks.submit(
             lambda: dead_letters.build(failures, max_bytes, now_ms), WorkQueue.RECORDS
         )
         index = failures.partition % len(topic.partitions)

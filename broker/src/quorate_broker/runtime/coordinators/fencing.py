@@ -9,27 +9,27 @@ of them claims is ended by its partition's leader. Read next: `core.transactions
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
 from quorate_broker.core.partition.derived_state import ProducerState
+from quorate_broker.core.partition.shared_appends import SharingHost
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.transactions import commands
 from quorate_broker.core.transactions.commands import Claim
 from quorate_broker.core.transactions.records import TOPIC
 from quorate_broker.core.transactions.transaction import Partition, Place
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
-log = logging.getLogger("quorate_broker.node.fencing")
-
-METHOD = "fence-producers"
 TIMEOUT_MS = 5_000
 POLL_S = 0.05
 
@@ -42,32 +42,38 @@ class Fence(msgspec.Struct, frozen=True):
     writers_of: list[Partition] = []
 
 
+FENCE_PRODUCERS = Method[Fence, Claim]("fence-producers", TIMEOUT_MS)
+
+
 class Fencing:
     """Asks all coordinators of the cluster, and answers for those of this broker."""
 
-    def __init__(self, parts: BrokerComponents) -> None:
-        self._parts = parts
+    def __init__(
+        self,
+        calls: Calls,
+        controller: Controller,
+        leaders: Leaders,
+        replica_manager: ReplicaManager,
+        hosts: Mapping[Place, SharingHost],
+    ) -> None:
+        """`hosts` has this broker's coordinators, by their partition of `__transaction_state`."""
+        self._calls = calls
+        self._controller = controller
+        self._leaders = leaders
+        self._replica_manager = replica_manager
+        self._hosts = hosts
+        calls.handle(FENCE_PRODUCERS, self._run_here)
 
     async def fence_writers(
         self, partitions: Iterable[Partition], skipped: Collection[int] = ()
     ) -> None:
         """Aborts the open transactions that include one of the partitions. Raises KafkaError.
 
-        The coordinators of the partitions `skipped` of `__transaction_state` are not asked. A
-        broker of an older version cannot fence, and must not prevent the rescue of a partition.
+        The coordinators of the partitions `skipped` of `__transaction_state` are not asked.
         """
         names = sorted(partitions)
         for node_id, indexes in self._group_coordinators(skipped).items() if names else ():
-            try:
-                await self._ask(node_id, Fence(indexes, writers_of=names))
-            except KafkaError as error:
-                if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                    raise
-                log.warning(
-                    "Broker %d is too old to fence producers: restart those that write to %s",
-                    node_id,
-                    ", ".join(sorted({name for name, _ in names})),
-                )
+            await self._ask(node_id, Fence(indexes, writers_of=names))
 
     async def hand_over(self, place: Place, marker: TransactionMarker) -> bool:
         """Lets the coordinator abort a transaction that is open on a partition of this broker.
@@ -100,7 +106,7 @@ class Fencing:
 
     def _find_open(self, place: Place, producer_id: int) -> ProducerState | None:
         """Returns the producer's state if it has an open transaction. Raises KafkaError."""
-        partition = self._parts.replica_manager.get(*place)
+        partition = self._replica_manager.get(*place)
         if partition is None or not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if not partition.state.has_open_transaction(producer_id):
@@ -118,38 +124,30 @@ class Fencing:
     def _group_coordinators(self, skipped: Collection[int] = ()) -> dict[int, list[int]]:
         """Returns the partitions of `__transaction_state` by their leader, which may be -1."""
         by_leader: dict[int, list[int]] = defaultdict(list)
-        topic = self._parts.controller.image.topics.get(TOPIC)
+        topic = self._controller.image.topics.get(TOPIC)
         for index, group in enumerate(topic.groups if topic else ()):
             if index not in skipped:
-                by_leader[self._parts.leaders.get(group).leader_id].append(index)
+                by_leader[self._leaders.get(group).leader_id].append(index)
         return by_leader
 
     async def _ask(self, node_id: int, asked: Fence) -> Claim:
-        if node_id == self._parts.settings.node_id:
-            return await self._run_here(asked)
+        assert (asked.claim is None) == bool(asked.writers_of), "a request has exactly one command"
         unavailable = f"the transaction coordinator of {TOPIC}-{asked.indexes[0]} does not respond"
         if node_id == -1:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, unavailable)
-        body = msgspec.msgpack.encode(asked)
         try:
-            answer = await self._parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-        except (PeerLost, TimeoutError) as error:
+            return await self._calls.ask(node_id, FENCE_PRODUCERS, asked)
+        except NoResponse as error:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, unavailable) from error
-        return msgspec.msgpack.decode(answer, type=Claim)
 
     # -- on the coordinators' broker
 
-    async def serve(self, body: bytes) -> bytes:
-        """Respond to a `Fence` request. Raises KafkaError, MsgspecError."""
-        asked = msgspec.msgpack.decode(body, type=Fence)
-        return msgspec.msgpack.encode(await self._run_here(asked))
-
     async def _run_here(self, asked: Fence) -> Claim:
-        topic = self._parts.controller.image.topics.get(TOPIC)
+        topic = self._controller.image.topics.get(TOPIC)
         writers = commands.FenceWriters(frozenset(asked.writers_of))
 
         async def run(index: int) -> Claim | KafkaError:
-            host = self._parts.transaction_hosts.get((topic.id, index)) if topic else None
+            host = self._hosts.get((topic.id, index)) if topic else None
             try:
                 if host is None:
                     raise KafkaError(ErrorCode.NOT_COORDINATOR, None)

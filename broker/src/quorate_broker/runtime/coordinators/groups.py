@@ -9,6 +9,8 @@ import typing
 import uuid
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import dataclass
+from random import Random
 
 from quorate_broker.core.groups import placement
 from quorate_broker.core.groups.commands import (
@@ -27,10 +29,12 @@ from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.hosted import Host, submit_to_all
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.state_machine import StateMachine
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.log_ends import LogEnds
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.settings.component_settings import groups
 from quorate_broker.shared.clock import new_uuid
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 R = typing.TypeVar("R")
@@ -45,20 +49,27 @@ replay. Kafka's default of 100 MiB would take 16 s.
 """
 
 
+@dataclass(eq=False, kw_only=True)
 class GroupCoordinators:
-    def __init__(self, parts: BrokerComponents) -> None:
-        self._parts = parts
+    """Hosts a broker's group coordinators, and passes commands to them."""
+
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    controller: Controller
+    log_ends: LogEnds
+    memory: GroupMemory
+
+    def __post_init__(self) -> None:
         self._hosts: dict[tuple[uuid.UUID, int], Host] = {}
-        self.log_ends = LogEnds(parts.replica_manager)
-        self.memory = GroupMemory(parts.memory.group_bytes())
         self.rebalances: Counter[Reason] = Counter()
         """The number of rebalances on this broker's coordinators since the start, by reason."""
 
     async def ensure_topic(self) -> None:
         """Create `__consumer_offsets` unless it already exists."""
-        if OFFSETS_TOPIC in self._parts.controller.image.topics:
+        if OFFSETS_TOPIC in self.controller.image.topics:
             return
-        settings = self._parts.settings
+        settings = self.dynamic_config.current
         topic = commands.NewTopic(
             OFFSETS_TOPIC,
             settings.offsets_topic_num_partitions,
@@ -66,9 +77,7 @@ class GroupCoordinators:
             config=OFFSETS_CONFIG,
             internal=True,
         )
-        reply = await self._parts.controller.command(
-            commands.CreateTopics((topic,)), self._parts.peers
-        )
+        reply = await self.controller.command(commands.CreateTopics((topic,)))
         result = reply.results[0]
         if result.code not in (0, ErrorCode.TOPIC_ALREADY_EXISTS):
             raise KafkaError(ErrorCode(result.code), result.message)
@@ -82,7 +91,7 @@ class GroupCoordinators:
 
         If the offsets of deleted or restored topics are still moving, those of this group move now.
         """
-        topic = self._parts.controller.image.topics.get(OFFSETS_TOPIC)
+        topic = self.controller.image.topics.get(OFFSETS_TOPIC)
         if topic is None:
             return None
         index = placement.partition_for(group_id, len(topic.partitions))
@@ -126,8 +135,9 @@ class GroupCoordinators:
         `__consumer_offsets`."""
         if topic.name != OFFSETS_TOPIC:
             return
+        assert (topic.id, index) not in self._hosts, f"{partition.name} has two group coordinators"
         self._hosts[topic.id, index] = Host(
-            partition, self._coordinator(index), ErrorCode.NOT_COORDINATOR, self._parts.clock
+            partition, self._coordinator(index), ErrorCode.NOT_COORDINATOR, self.clock
         )
 
     def unhost(self, topic_id: uuid.UUID, index: int) -> None:
@@ -160,22 +170,22 @@ class GroupCoordinators:
         for host in self._hosts.values():
             machine = host.machine
             if isinstance(machine, Coordinator):
-                machine.configure(groups(self._parts.settings), self._parts.clock.monotonic_ms())
+                machine.configure(groups(self.dynamic_config.current), self.clock.monotonic_ms())
                 host.wake()
 
     def _coordinator(self, index: int) -> Callable[[], StateMachine]:
         def new_member_id(client_id: str) -> str:
-            return f"{client_id}-{new_uuid(self._parts.random)}"
+            return f"{client_id}-{new_uuid(self.random)}"
 
         def make() -> Coordinator:
             return Coordinator(
                 index,
-                groups(self._parts.settings),
+                groups(self.dynamic_config.current),
                 new_member_id,
-                self._parts.clock.latest_ms,
-                self._parts.controller.image,
+                self.clock.latest_ms,
+                self.controller.image,
                 self.log_ends.find,
-                expiry_ms=self._parts.clock.expiry_ms,
+                expiry_ms=self.clock.expiry_ms,
                 rebalances=self.rebalances,
                 memory=self.memory,
             )

@@ -18,16 +18,14 @@ import msgspec
 from quorate_broker.core.transactions.transaction import Partition, Place
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.kafka.context import Context
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.runtime.coordinators.shared_requests import SharedRequests
 from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.runtime.coordinators.transaction_messages import EndTransaction, Results
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
-METHOD = "end-transaction"
-TIMEOUT_MS = 15_000
 MAX_PARTITIONS = 500
 """The maximum number of partitions in one request. A full request is about 25 KB."""
 
@@ -53,20 +51,20 @@ class _Refusal(msgspec.Struct, frozen=True, array_like=True):
     message: str | None
 
 
-_decoder = msgspec.msgpack.Decoder(EndTransaction)
-_refusals_decoder = msgspec.msgpack.Decoder(list[_Refusal])
+END_TRANSACTION = Method[EndTransaction, list[_Refusal]]("end-transaction", timeout_ms=15_000)
 
 
 class MarkerRequests:
     """Sends the marker requests of this broker's coordinators, and serves those of others."""
 
     def __init__(
-        self, parts: BrokerComponents, context: Context, lending: TransactionLending | None
+        self, shared: SharedRequests, context: Context, lending: TransactionLending | None
     ) -> None:
         """`lending` is None without the native data path."""
-        self._requests = SharedRequests(parts, METHOD, TIMEOUT_MS)
+        self._shared = shared
         self._context = context
         self._lending = lending
+        shared.handle(END_TRANSACTION, self._serve)
 
     def group(self, partitions: Iterable[Partition]) -> list[MarkerGroup]:
         """Group the partitions by their current leader, into requests of limited size."""
@@ -133,34 +131,30 @@ class MarkerRequests:
             yield (topic.id, index) if topic and 0 <= index < len(topic.partitions) else None
 
     async def _write_at(self, leader_id: int, asked: EndTransaction) -> Results:
-        if leader_id == self._context.me:
-            return await self._write_here(asked)
         places = asked.partitions
-        body = msgspec.msgpack.encode(asked)
+        assert leader_id != -1, "markers are sent although their partitions have no leader"
+        assert 0 < len(places) <= MAX_PARTITIONS, f"a request has {len(places)} markers"
         try:
-            answer = await self._requests.request(leader_id, body)
+            refusals = await self._shared.ask(leader_id, END_TRANSACTION, asked)
         except KafkaError as error:
             return dict.fromkeys(places, error.detach())
-        except (PeerLost, TimeoutError) as error:
+        except NoResponse as error:
             return dict.fromkeys(places, KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)))
         return {
             places[refusal.position]: KafkaError(ErrorCode(refusal.code), refusal.message)
-            for refusal in _refusals_decoder.decode(answer)
+            for refusal in refusals
         }
 
     # -- on the partitions' leader
 
-    async def serve(self, body: bytes) -> bytes:
+    async def _serve(self, asked: EndTransaction) -> list[_Refusal]:
         """Write the requested markers on this broker, and return the partitions that failed."""
-        asked = _decoder.decode(body)
         errors = await self._write_here(asked)
-        return msgspec.msgpack.encode(
-            [
-                _Refusal(position, error.code, error.message)
-                for position, place in enumerate(asked.partitions if errors else ())
-                if (error := errors.get(place)) is not None
-            ]
-        )
+        return [
+            _Refusal(position, error.code, error.message)
+            for position, place in enumerate(asked.partitions if errors else ())
+            if (error := errors.get(place)) is not None
+        ]
 
     def _write_here(self, asked: EndTransaction) -> Awaitable[Results]:
         write_each = functools.partial(self._write_each, asked.marker, asked.version)

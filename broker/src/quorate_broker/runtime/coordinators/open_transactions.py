@@ -10,7 +10,7 @@ from __future__ import annotations
 import heapq
 import itertools
 import operator
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
@@ -27,13 +27,10 @@ from quorate_broker.interfaces.admin.http.responses import (
 )
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.kafka.topics import lookup
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-
-METHOD = "admin-transactions"
-TIMEOUT_MS = 5_000
 
 
 class ListOpen(msgspec.Struct, frozen=True):
@@ -43,42 +40,58 @@ class ListOpen(msgspec.Struct, frozen=True):
     index: int = 0
 
 
-async def of_cluster(parts: BrokerComponents, context: BrokerContext) -> list[OpenTransaction]:
-    """Return the oldest open transactions of all coordinators. Raises KafkaError."""
-    topic = context.image.topics.get(TOPIC)
-    if topic is None:
-        return []
-    found: list[OpenTransaction] = []
-    for node_id in sorted({_leader(context, topic, one.index) for one in topic.partitions}):
-        answer = await _ask(parts, context, node_id, ListOpen())
-        found += msgspec.msgpack.decode(answer, type=list[OpenTransaction])
-    return _oldest(found)
+LIST_OPEN = Method[ListOpen, Sequence[object]]("admin-transactions", timeout_ms=5_000)
+"""The type of the listed items depends on the request, so the caller converts them."""
 
 
-async def of_partition(
-    parts: BrokerComponents, context: BrokerContext, name: str, index: int
-) -> list[PartitionTransaction]:
-    """Return a partition's open transactions in the order of their offsets. Raises KafkaError."""
-    topic = context.image.topics.get(name)
-    if topic is None or index >= len(topic.partitions):
-        raise KafkaError(
-            ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition kafka/{name}/{index}"
-        )
-    answer = await _ask(parts, context, _leader(context, topic, index), ListOpen(name, index))
-    return msgspec.msgpack.decode(answer, type=list[PartitionTransaction])
+class OpenTransactions:
+    """Asks other brokers for their open transactions, and lists those of this broker."""
 
+    def __init__(self, calls: Calls, context: BrokerContext) -> None:
+        self._calls = calls
+        self._context = context
+        calls.handle(LIST_OPEN, self._list_here)
 
-async def serve(context: BrokerContext, body: bytes) -> bytes:
-    """Respond to a `ListOpen` request. Raises KafkaError."""
-    asked = msgspec.msgpack.decode(body, type=ListOpen)
-    if asked.topic is not None:
-        return msgspec.msgpack.encode(_list_in_partition(context, asked.topic, asked.index))
-    command = commands.ListTransactions(states.ENDING | {states.State.ONGOING})
-    lists = await context.transactions.coordinate_all(command)
-    began_ms = operator.attrgetter("started_wall_ms")
-    oldest = heapq.nsmallest(MAX_TRANSACTIONS, itertools.chain(*lists), key=began_ms)
-    complete = await pacing.gather(context.transactions.complete_partitions, oldest)
-    return msgspec.msgpack.encode([_describe(context, one) for one in complete])
+    async def of_cluster(self) -> list[OpenTransaction]:
+        """Return the oldest open transactions of all coordinators. Raises KafkaError."""
+        context = self._context
+        topic = context.image.topics.get(TOPIC)
+        if topic is None:
+            return []
+        found: list[OpenTransaction] = []
+        for node_id in sorted({_leader(context, topic, one.index) for one in topic.partitions}):
+            found += msgspec.convert(await self._ask(node_id, ListOpen()), list[OpenTransaction])
+        return _oldest(found)
+
+    async def of_partition(self, name: str, index: int) -> list[PartitionTransaction]:
+        """Return a partition's open transactions, ordered by their offsets. Raises KafkaError."""
+        topic = self._context.image.topics.get(name)
+        if topic is None or index >= len(topic.partitions):
+            raise KafkaError(
+                ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition kafka/{name}/{index}"
+            )
+        found = await self._ask(_leader(self._context, topic, index), ListOpen(name, index))
+        return msgspec.convert(found, list[PartitionTransaction])
+
+    async def _ask(self, node_id: int, asked: ListOpen) -> Sequence[object]:
+        try:
+            return await self._calls.ask(node_id, LIST_OPEN, asked)
+        except NoResponse as error:
+            raise KafkaError(
+                ErrorCode.NETWORK_EXCEPTION,
+                f"cannot list transactions, because broker {node_id} does not respond: try again",
+            ) from error
+
+    async def _list_here(self, asked: ListOpen) -> Sequence[object]:
+        context = self._context
+        if asked.topic is not None:
+            return _list_in_partition(context, asked.topic, asked.index)
+        command = commands.ListTransactions(states.ENDING | {states.State.ONGOING})
+        lists = await context.transactions.coordinate_all(command)
+        began_ms = operator.attrgetter("started_wall_ms")
+        oldest = heapq.nsmallest(MAX_TRANSACTIONS, itertools.chain(*lists), key=began_ms)
+        complete = await pacing.gather(context.transactions.complete_partitions, oldest)
+        return [_describe(context, one) for one in complete]
 
 
 def _oldest(found: Iterable[OpenTransaction]) -> list[OpenTransaction]:
@@ -126,18 +139,3 @@ def _leader(context: BrokerContext, topic: Topic, index: int) -> int:
             f"cannot list transactions, because {topic.name}-{index} has no leader: try again",
         )
     return leader_id
-
-
-async def _ask(
-    parts: BrokerComponents, context: BrokerContext, node_id: int, asked: ListOpen
-) -> bytes:
-    body = msgspec.msgpack.encode(asked)
-    if node_id == context.me:
-        return await serve(context, body)
-    try:
-        return await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-    except (PeerLost, TimeoutError) as error:
-        raise KafkaError(
-            ErrorCode.NETWORK_EXCEPTION,
-            f"cannot list transactions, because broker {node_id} does not respond: try again",
-        ) from error

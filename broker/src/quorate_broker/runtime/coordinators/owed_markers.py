@@ -17,8 +17,8 @@ from quorate_broker.core.partition.hosted import Host
 from quorate_broker.core.transactions import commands
 from quorate_broker.core.transactions.transaction import Partition, Place
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.marker_requests import MarkerRequests
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 RETRY_S = 0.5
@@ -62,9 +62,9 @@ class DebtPayer:
     """Pays the debts of one coordinator."""
 
     def __init__(
-        self, parts: BrokerComponents, host: Host, coordinator_epoch: int, requests: MarkerRequests
+        self, controller: Controller, host: Host, coordinator_epoch: int, requests: MarkerRequests
     ) -> None:
-        self._parts = parts
+        self._controller = controller
         self._host = host
         self._epoch = coordinator_epoch
         self._requests = requests
@@ -77,10 +77,11 @@ class DebtPayer:
         while left:
             await self._wait_unless_all_deleted(left)
             paid = await self._find_needless(left)
-            topics = self._parts.controller.image.topics_by_id
+            topics = self._controller.image.topics_by_id
             due = sorted(place for place in left - paid if place[0] in topics)
             errors = await self._requests.write_by_id(due, marker, debt.version)
             paid.update(place for place in due if _has_ended(errors.get(place)))
+            assert paid <= left, "a marker is paid that was not owed"
             if paid:
                 self._host.notify(commands.DebtPaid(owed.transactional_id, frozenset(paid)))
                 left -= paid
@@ -88,7 +89,7 @@ class DebtPayer:
                 await asyncio.sleep(RETRY_S)
 
     async def _wait_unless_all_deleted(self, places: Iterable[Place]) -> None:
-        controller = self._parts.controller
+        controller = self._controller
         topic_ids = {topic_id for topic_id, _ in places}
         await controller.changes.until(
             lambda: not topic_ids <= controller.image.deleted_topics.keys()
@@ -96,11 +97,11 @@ class DebtPayer:
 
     async def _find_needless(self, places: set[Place]) -> set[Place]:
         """A partition that this broker does not know may also be new, so it catches up first."""
-        controller = self._parts.controller
+        controller = self._controller
         if not any(_is_needless(controller.image, place) for place in places):
             return set()
         try:
-            await controller.catch_up(self._parts.peers)
+            await controller.catch_up()
         except KafkaError:
             return set()
         return {place for place in places if _is_needless(controller.image, place)}

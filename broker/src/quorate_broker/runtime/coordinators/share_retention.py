@@ -11,9 +11,9 @@ from operator import attrgetter
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas import retention_hold
 from quorate_broker.runtime.settings.component_settings import topic_retention
+from quorate_broker.shared.config import Settings
 
 NEVER_MS = 1 << 62
 CROWDED = 0.8
@@ -23,11 +23,12 @@ CROWDED = 0.8
 class Forecast:
     """The retention of a partition that this broker leads."""
 
-    def __init__(self, parts: BrokerComponents, topic: Topic, partition: Partition) -> None:
+    def __init__(self, topic: Topic, partition: Partition, settings: Settings, now_ms: int) -> None:
+        """`now_ms` is the time by which records expire (`ClusterClock.expiry_ms`)."""
         self._partition = partition
-        self._limits = topic_retention(topic.effective_config(parts.settings))
-        self._now_ms = parts.clock.expiry_ms()
-        held_ms = retention_hold.held_until_ms(topic, parts.settings)
+        self._limits = topic_retention(topic.effective_config(settings))
+        self._now_ms = now_ms
+        held_ms = retention_hold.held_until_ms(topic, settings)
         self._held_ms = NEVER_MS if partition.state.is_fenced else held_ms
         size = self._limits.bytes
         self._crowded_before = self._find_start(0, -1, int(size * CROWDED)) if size >= 0 else 0

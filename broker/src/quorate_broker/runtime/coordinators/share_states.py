@@ -23,25 +23,17 @@ from quorate_broker.core.groups.share.commands import (
     ShareState,
     StateCommand,
 )
-from quorate_broker.core.metadata import records
 from quorate_broker.interfaces.kafka.context import Context
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
-METHOD = "share-state"
-TIMEOUT_MS = 5_000
+SHARE_STATE = Method[LeaderCommand, object]("share-state", timeout_ms=5_000)
+"""The type of the response depends on the command, so the caller converts it."""
 MAX_SAVES = 16
 """The most saves in one batch. A state usually has a few bytes, but can have tens of kilobytes."""
 
 R = TypeVar("R")
-_COMMANDS = msgspec.msgpack.Decoder(LeaderCommand)
-
-
-async def serve(context: Context, body: bytes) -> bytes:
-    """Run a share state command for another broker. Raises KafkaError."""
-    command = _COMMANDS.decode(body)
-    return msgspec.msgpack.encode(await context.coordinate(command.group_id, command))
 
 
 class _Batch:
@@ -57,15 +49,15 @@ class _Batch:
 class ShareStates:
     """Implements `kafka.context.ShareStates`."""
 
-    def __init__(self, parts: BrokerComponents, context: Context) -> None:
-        self._parts = parts
+    def __init__(self, calls: Calls, context: Context) -> None:
+        self._calls = calls
         self._context = context
         self._filling: dict[str, _Batch] = {}
+        calls.handle(SHARE_STATE, self._serve)
 
     async def send(self, command: StateCommand) -> ShareState:
         """Send the command to the group's coordinator and return the reply. Raises KafkaError."""
-        may_batch = self._context.image.feature_level >= records.SHARE_BATCHES
-        if not (may_batch and isinstance(command, SaveShareState)):
+        if not isinstance(command, SaveShareState):
             return await self.ask(command.group_id, command, ShareState)
         batch = self._filling.get(command.group_id)
         if batch is None or len(batch.saves) == MAX_SAVES:
@@ -73,6 +65,7 @@ class ShareStates:
             position = 0
             await self._fill_and_send(command.group_id, batch)
         else:
+            assert not batch.has_ended.is_set(), "a save joins a batch that was already sent"
             position = len(batch.saves)
             batch.saves.append(command)
             await batch.has_ended.wait()
@@ -88,6 +81,7 @@ class ShareStates:
             finally:
                 if self._filling.get(group_id) is batch:
                     del self._filling[group_id]
+            assert len(batch.saves) <= MAX_SAVES, f"a batch has {len(batch.saves)} saves"
             command = SaveShareStates(group_id, batch.saves)
             batch.refusals = await self.ask(group_id, command, Refusals)
         except KafkaError as error:
@@ -96,6 +90,8 @@ class ShareStates:
             batch.has_ended.set()
 
     async def ask(self, group_id: str, command: GroupCommand[R], reply: type[R]) -> R:
+        assert isinstance(command, LeaderCommand), f"no partition's leader may send {command!r}"
+        assert command.group_id == group_id, "a command is sent to another group's coordinator"
         topic = self._context.image.topics.get(placement.TOPIC)
         if topic is None:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -103,11 +99,11 @@ class ShareStates:
         leader_id = self._context.leader(topic.id, index).leader_id
         if leader_id == -1:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        if leader_id == self._context.me:
-            return await self._context.coordinate(group_id, command)
-        body = msgspec.msgpack.encode(command)
         try:
-            answer = await self._parts.peers.request(leader_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-        except (PeerLost, TimeoutError) as error:
+            response = await self._calls.ask(leader_id, SHARE_STATE, command)
+        except NoResponse as error:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, str(error)) from error
-        return msgspec.msgpack.decode(answer, type=reply)
+        return msgspec.convert(response, reply)
+
+    async def _serve(self, command: LeaderCommand) -> object:
+        return await self._context.coordinate(command.group_id, command)

@@ -8,21 +8,22 @@ slowest of the others. Next: `marker_requests` and `transactions`, which send su
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
 
 import msgspec
 
-from quorate_broker.core.metadata import records
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
-METHOD = "shared-requests"
 MAX_REQUESTS = 32
 """The maximum number of requests that travel as one."""
+_NO_BULK = memoryview(b"")
 
-Serve = Callable[[bytes], Awaitable[bytes]]
+Request = TypeVar("Request")
+Response = TypeVar("Response")
 
 
 class _Shared(msgspec.Struct, frozen=True, array_like=True):
@@ -36,82 +37,98 @@ class _Response(msgspec.Struct, frozen=True, array_like=True):
     message: str | None = None
 
 
+SHARED_REQUESTS = Method[_Shared, list[_Response]]("shared-requests")
+
+
 class _Gathering:
     """The requests that will travel together. The task of the first one sends them."""
 
-    def __init__(self, body: bytes) -> None:
-        self.bodies = [body]
+    def __init__(self, request: object) -> None:
+        self.requests = [request]
         self.ended = asyncio.Event()
-        self.result: list[_Response] | Exception = PeerLost("the shared request was cancelled")
+        self.result: list[_Response] | Exception = NoResponse("the shared request was cancelled")
 
-    def take_response(self, position: int) -> bytes:
+    def take_response(self, method: Method[Any, Response], position: int) -> Response:
+        assert self.ended.is_set(), "a response is taken before the request has ended"
         if isinstance(self.result, Exception):
             raise self.result
         response = self.result[position]
         if response.code:
             raise KafkaError(ErrorCode(response.code), response.message)
-        return response.body
+        return method.response.decode(response.body)
 
 
 class SharedRequests:
-    """Sends the requests of one method."""
+    """Sends and serves the methods whose requests may travel together."""
 
-    def __init__(self, parts: BrokerComponents, method: str, timeout_ms: int) -> None:
-        self._parts = parts
-        self._method = method
-        self._timeout_ms = timeout_ms
-        self._open: dict[int, _Gathering] = {}
+    def __init__(self, calls: Calls, node_id: int) -> None:
+        self._calls = calls
+        self._node_id = node_id
+        self._names: set[str] = set()
+        self._open: dict[tuple[int, str], _Gathering] = {}
+        """The gatherings that still take requests, by the receiver and the method's name."""
+        calls.handle(SHARED_REQUESTS, self._serve)
 
-    async def request(self, node_id: int, body: bytes) -> bytes:
-        """Like `Peers.request`. Raises PeerLost, TimeoutError or KafkaError."""
-        if self._parts.controller.image.feature_level < records.SHARED_REQUESTS:
-            return await self._send(node_id, self._method, body)
-        gathering = self._open.get(node_id)
-        if gathering is None or len(gathering.bodies) == MAX_REQUESTS:
-            return await self._lead(node_id, _Gathering(body))
-        position = len(gathering.bodies)
-        gathering.bodies.append(body)
+    def handle(
+        self,
+        method: Method[Request, Response],
+        handler: Callable[[Request], Response | Awaitable[Response]],
+    ) -> None:
+        """Like `Calls.handle`. The handler also gets the requests that have travelled together."""
+        self._names.add(method.name)
+        self._calls.handle(method, handler)
+
+    async def ask(
+        self, node_id: int, method: Method[Request, Response], request: Request
+    ) -> Response:
+        """Like `Calls.ask`. Raises NoResponse or KafkaError."""
+        assert method.name in self._names, f"no broker serves {method.name} in a shared request"
+        if node_id == self._node_id:
+            return await self._calls.ask(node_id, method, request)
+        gathering = self._open.get((node_id, method.name))
+        if gathering is None or len(gathering.requests) == MAX_REQUESTS:
+            return await self._lead(node_id, method, request)
+        assert not gathering.ended.is_set(), "a request joins others that were already sent"
+        position = len(gathering.requests)
+        gathering.requests.append(request)
         await gathering.ended.wait()
-        return gathering.take_response(position)
+        return gathering.take_response(method, position)
 
-    async def _lead(self, node_id: int, gathering: _Gathering) -> bytes:
+    async def _lead(self, node_id: int, method: Method[Any, Response], request: object) -> Response:
+        gathering = _Gathering(request)
         try:
-            await self._gather(node_id, gathering)
-            if len(gathering.bodies) == 1:
-                return await self._send(node_id, self._method, gathering.bodies[0])
-            body = msgspec.msgpack.encode(_Shared(self._method, gathering.bodies))
-            answer = await self._send(node_id, METHOD, body)
-            gathering.result = msgspec.msgpack.decode(answer, type=list[_Response])
-        except (PeerLost, TimeoutError, KafkaError) as error:
+            await self._gather((node_id, method.name), gathering)
+            if len(gathering.requests) == 1:
+                return await self._calls.ask(node_id, method, request)
+            shared = _Shared(method.name, list(map(method.request.encode, gathering.requests)))
+            gathering.result = await self._calls.ask(
+                node_id, SHARED_REQUESTS, shared, timeout_ms=method.timeout_ms
+            )
+        except (NoResponse, KafkaError) as error:
             gathering.result = error
         finally:
             gathering.ended.set()
-        return gathering.take_response(0)
+        return gathering.take_response(method, 0)
 
-    async def _gather(self, node_id: int, gathering: _Gathering) -> None:
-        self._open[node_id] = gathering
+    async def _gather(self, key: tuple[int, str], gathering: _Gathering) -> None:
+        self._open[key] = gathering
         try:
             await asyncio.sleep(0)
         finally:
-            if self._open.get(node_id) is gathering:
-                del self._open[node_id]
+            if self._open.get(key) is gathering:
+                del self._open[key]
 
-    def _send(self, node_id: int, method: str, body: bytes) -> Awaitable[bytes]:
-        return self._parts.peers.request(node_id, method, body, timeout_ms=self._timeout_ms)
+    async def _serve(self, shared: _Shared) -> list[_Response]:
+        """Serve requests that have travelled as one. Raises KafkaError."""
+        if shared.method not in self._names or len(shared.bodies) > MAX_REQUESTS:
+            count = len(shared.bodies)
+            message = f"{count} requests of the method {shared.method!r} cannot be shared"
+            raise KafkaError(ErrorCode.INVALID_REQUEST, message)
 
+        async def respond(body: bytes) -> _Response:
+            try:
+                return _Response(await self._calls.serve(shared.method, body, _NO_BULK))
+            except KafkaError as error:
+                return _Response(b"", error.code, error.message)
 
-async def serve(handlers: Mapping[str, Serve], body: bytes) -> bytes:
-    """Serve requests that have travelled as one. Raises KafkaError, MsgspecError."""
-    shared = msgspec.msgpack.decode(body, type=_Shared)
-    if shared.method not in handlers or len(shared.bodies) > MAX_REQUESTS:
-        count = len(shared.bodies)
-        message = f"{count} requests of the method {shared.method!r} cannot be shared"
-        raise KafkaError(ErrorCode.INVALID_REQUEST, message)
-
-    async def respond(request: bytes) -> _Response:
-        try:
-            return _Response(await handlers[shared.method](request))
-        except KafkaError as error:
-            return _Response(b"", error.code, error.message)
-
-    return msgspec.msgpack.encode(await pacing.gather(respond, shared.bodies))
+        return await pacing.gather(respond, shared.bodies)

@@ -38,7 +38,6 @@ from quorate_broker.core.transactions.transaction import Place
 from quorate_broker.core.wire import transaction_marker
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.kafka.produce.transactional_produce import ADDS_SINCE_VERSION
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.groups import GroupCoordinators
 from quorate_broker.runtime.coordinators.transaction_messages import (
     Confirmation,
@@ -47,7 +46,10 @@ from quorate_broker.runtime.coordinators.transaction_messages import (
     VerifyTransaction,
     Write,
 )
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.shared.bounded_map import BoundedMap
+from quorate_broker.shared.cluster_clock import ClusterClock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
@@ -97,21 +99,24 @@ class _Usual:
     The logs judge whether it still holds, as they do for the permit of a connection."""
 
 
+@dataclass(eq=False, kw_only=True)
 class TransactionLending:
     """Writes markers to lent logs, and remembers the usual partitions of each producer."""
 
-    def __init__(
-        self, parts: BrokerComponents, groups: GroupCoordinators, borrower: Borrower
-    ) -> None:
-        self._parts = parts
-        self._groups = groups
-        self._borrower = borrower
+    node_id: int
+    clock: ClusterClock
+    controller: Controller
+    replica_manager: ReplicaManager
+    groups: GroupCoordinators
+    borrower: Borrower
+
+    def __post_init__(self) -> None:
         self._numbers = itertools.count()
         self._writing: dict[int, asyncio.Future[list[tuple[int, int]]]] = {}
         self._usual: BoundedMap[int, _Usual] = BoundedMap(MAX_PRODUCERS)
 
     def take_ended_markers(self) -> None:
-        for number, failures in self._borrower.take_ended_markers():
+        for number, failures in self.borrower.take_ended_markers():
             if (written := self._writing.pop(number, None)) is not None and not written.done():
                 written.set_result(failures)
 
@@ -134,13 +139,12 @@ class TransactionLending:
         real cycle: the coordinators write their markers through this class.
         """
         producer = ProducerIdAndEpoch(asked.producer_id, asked.producer_epoch)
-        asked_at = self._borrower.take_moment()
+        asked_at = self.borrower.take_moment()
         usual = self._usual.get(asked.producer_id)
         expected = self._list_expected(usual, producer, asked.partitions) if usual else {}
         if usual is None or not expected:
             return await confirm(asked)
-        node_id = self._parts.settings.node_id
-        asked = msgspec.structs.replace(asked, expected=tuple(expected), node_id=node_id)
+        asked = msgspec.structs.replace(asked, expected=tuple(expected), node_id=self.node_id)
         answer = await confirm(asked)
         permit = Permit(asked_at, *producer, answer.coordinator_epoch, answer.partitions)
         # The question may have waited for the previous transaction's markers.
@@ -153,7 +157,7 @@ class TransactionLending:
     ) -> Expected:
         if producer.epoch < usual.next_epoch:  # a late request must not replace a verification
             return {}
-        topics = self._parts.controller.image.topics_by_id
+        topics = self.controller.image.topics_by_id
         known = set(named)
         expected = Expected()
         for topic_id, index in usual.places:
@@ -169,17 +173,17 @@ class TransactionLending:
     def _find_led(self, place: Place) -> _Led | None:
         if (partition := self._find_plain_leader(*place)) is not None:
             return _Led(place, partition, None)
-        host = self._groups.find_host_on(*place)
+        host = self.groups.find_host_on(*place)
         partition = None if host is None else host.active_partition
         return None if partition is None else _Led(place, partition, host)
 
     def _find_plain_leader(self, topic_id: uuid.UUID, index: int) -> Partition | None:
         """Return a partition that this broker leads, unless a coordinator or a mirror has a say in
         its markers. The partition's state may lack the native extension's appends."""
-        topic = self._parts.controller.image.topics_by_id.get(topic_id)
+        topic = self.controller.image.topics_by_id.get(topic_id)
         if topic is None or topic.internal or not topic.is_writable:
             return None
-        partition = self._parts.replica_manager.peek(topic_id, index)
+        partition = self.replica_manager.peek(topic_id, index)
         is_plain = partition is not None and partition.is_leader and not partition.state.is_fenced
         return partition if is_plain else None
 
@@ -208,7 +212,7 @@ class TransactionLending:
     def _end_permits(self, led: Sequence[_Led], marker: TransactionMarker, version: int) -> None:
         loans = [loan.id for one in led if (loan := one.partition.state.loan) is not None]
         next_epoch = marker.producer_epoch if version >= RAISES_EPOCH else None
-        self._borrower.end_permits(loans, marker.producer_id, next_epoch)
+        self.borrower.end_permits(loans, marker.producer_id, next_epoch)
         for leader in led:
             if leader.host is not None:
                 leader.partition.discard_verification(marker, version)
@@ -229,8 +233,8 @@ class TransactionLending:
             return await write_other(places)
         number = next(self._numbers)
         loans = [loan for _, loan in lent]
-        raw = transaction_marker.build(marker, self._parts.clock.wall_ms())
-        refused = set(self._borrower.append_markers(number, loans, raw, raises_epoch, MARKER_MS))
+        raw = transaction_marker.build(marker, self.clock.wall_ms())
+        refused = set(self.borrower.append_markers(number, loans, raw, raises_epoch, MARKER_MS))
         if len(refused) == len(lent):
             return await write_other(places)
         written = self._expect(number)
@@ -239,7 +243,7 @@ class TransactionLending:
         for led, loan_id in taken:
             led.partition.discard_verification(marker, version)
             if led.host is not None:
-                led.host.apply_marker(marker, self._borrower.find_last_index(loan_id))
+                led.host.apply_marker(marker, self.borrower.find_last_index(loan_id))
         if len(taken) < len(places):
             done = {led.place for led, _ in taken}
             errors = await write_other([place for place in places if place not in done])
@@ -247,6 +251,7 @@ class TransactionLending:
 
     def _expect(self, number: int) -> Awaitable[list[tuple[int, int]]]:
         """Returns the position and error code of each failed marker, once all have a result."""
+        assert number not in self._writing, "two requests for markers have the same number"
         written = self._writing[number] = asyncio.get_running_loop().create_future()
         return written
 

@@ -16,19 +16,20 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import NamedTuple
 
-from quorate_broker.core.metadata.records import OWED_MARKERS
 from quorate_broker.core.partition.hosted import Host
 from quorate_broker.core.transactions import commands
 from quorate_broker.core.transactions.transaction import Partition, Place
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.kafka.error_messages import message_of
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.marker_requests import Errors, MarkerGroup, MarkerRequests
 from quorate_broker.runtime.coordinators.owed_markers import DebtPayer, Predecessors
-from quorate_broker.runtime.events.event_log import Kind
+from quorate_broker.runtime.events.event_log import EventLog, Kind
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.shared.cluster_clock import ClusterClock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 RETRY_S = 0.05
@@ -59,20 +60,22 @@ class _Replaced(Exception):
     """The coordinator is not active any more."""
 
 
+@dataclass(eq=False, kw_only=True)
 class MarkerWriter:
     """Writes the markers of one coordinator, as long as that coordinator is active."""
 
-    def __init__(
-        self, parts: BrokerComponents, host: Host, coordinator_epoch: int, requests: MarkerRequests
-    ) -> None:
-        self._parts = parts
-        self._host = host
-        self._epoch = coordinator_epoch
-        self._requests = requests
+    clock: ClusterClock
+    controller: Controller
+    event_log: EventLog
+    requests: MarkerRequests
+    host: Host
+    coordinator_epoch: int
+
+    def __post_init__(self) -> None:
         self._slots = asyncio.Semaphore(MAX_CONCURRENT)
         self._ending: dict[str, asyncio.Event] = {}
-        self._predecessors = Predecessors(lambda: parts.controller.image)
-        self._payer = DebtPayer(parts, host, coordinator_epoch, requests)
+        self._predecessors = Predecessors(lambda: self.controller.image)
+        self._payer = DebtPayer(self.controller, self.host, self.coordinator_epoch, self.requests)
 
     async def wait_for(self, transactional_id: str) -> bool:
         """Wait until the markers of this id's transaction are written. Returns False if they are
@@ -99,7 +102,7 @@ class MarkerWriter:
         """Wait until some transactions need markers, and return them. Raises _Replaced."""
         while True:
             try:
-                due = await self._host.submit(commands.NextMarkers())
+                due = await self.host.submit(commands.NextMarkers())
             except KafkaError as error:
                 if error.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
                     raise _Replaced from error
@@ -108,37 +111,34 @@ class MarkerWriter:
             await asyncio.sleep(RETRY_S)
 
     async def _end(self, due: commands.Markers) -> None:
-        marker = TransactionMarker(*due.producer, due.committed, self._epoch)
+        marker = TransactionMarker(*due.producer, due.committed, self.coordinator_epoch)
         ended = self._ending[due.transactional_id] = asyncio.Event()
         try:
             async with asyncio.TaskGroup() as tasks:
-                ending = _Ending(due, marker, tasks, self._parts.clock.monotonic_ms(), set())
+                ending = _Ending(due, marker, tasks, self.clock.monotonic_ms(), set())
                 await self._end_on(self._split(due.partitions, ending), ending)
-            if due.topics_version != self._parts.controller.image.topics_version:
+            if due.topics_version != self.controller.image.topics_version:
                 ending.owed.update(self._predecessors.find(due.partitions))
-            owed = frozenset(ending.owed if self._may_owe else ())
+            owed = frozenset(ending.owed)
             # If this record is lost, the next coordinator writes the markers again.
-            self._host.notify(commands.MarkersWritten(due.transactional_id, due.producer, owed))
+            self.host.notify(commands.MarkersWritten(due.transactional_id, due.producer, owed))
         finally:
             self._ending.pop(due.transactional_id, None)
             ended.set()
-
-    @property
-    def _may_owe(self) -> bool:
-        return self._parts.controller.image.feature_level >= OWED_MARKERS
 
     async def _end_on(self, group: MarkerGroup, ending: _Ending) -> None:
         """Retry until all partitions have their markers, even if their leaders change."""
         delay_s = RETRY_S
         due = ending.due
-        report_ms = self._parts.clock.monotonic_ms() + REPORT_MS
+        report_ms = self.clock.monotonic_ms() + REPORT_MS
         while True:
             async with self._slots:
-                errors = await self._requests.write(group, ending.marker, due.version)
+                errors = await self.requests.write(group, ending.marker, due.version)
             if not (errors and (left := await self._find_unfinished(errors, ending))):
                 return
-            if self._parts.clock.monotonic_ms() >= report_ms:
-                report_ms = self._parts.clock.monotonic_ms() + REPORT_MS
+            assert left.keys() <= due.partitions, "a marker is retried outside its transaction"
+            if self.clock.monotonic_ms() >= report_ms:
+                report_ms = self.clock.monotonic_ms() + REPORT_MS
                 for partition, error in left.items():
                     self._report(*partition, due.transactional_id, error)
             await asyncio.sleep(delay_s)
@@ -147,9 +147,10 @@ class MarkerWriter:
 
     def _split(self, partitions: Iterable[Partition], ending: _Ending) -> MarkerGroup:
         """Return the first leader's partitions, and start a task for each other leader."""
-        groups = self._requests.group(partitions)
+        groups = self.requests.group(partitions)
         if permitted := ending.due.permitted:
             groups = [leave_choice(group, permitted) for group in groups]
+        assert groups, f"{ending.due.transactional_id!r} has markers, but no partitions"
         group, *others = groups
         for other in others:
             ending.tasks.create_task(self._end_on(other, ending))
@@ -159,13 +160,13 @@ class MarkerWriter:
         """Return the errors, except for partitions that need no marker or are now owed one."""
         if any(one.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for one in errors.values()):
             try:
-                await self._parts.controller.catch_up(self._parts.peers)
+                await self.controller.catch_up()
             except KafkaError:
                 return errors
         left = {one: error for one, error in errors.items() if not self._is_needless(*one, error)}
         ending.owed.update(self._predecessors.find(errors.keys() - left.keys()))
-        if self._may_owe and self._parts.clock.monotonic_ms() - ending.began_ms >= GUESS_MS:
-            topics = self._parts.controller.image.topics
+        if self.clock.monotonic_ms() - ending.began_ms >= GUESS_MS:
+            topics = self.controller.image.topics
             for name, index in ending.due.guessed.intersection(left):
                 if name in topics:
                     ending.owed.add((topics[name].id, index))
@@ -179,13 +180,13 @@ class MarkerWriter:
             return True
         if error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             return False
-        found = self._parts.controller.image.topics.get(topic)
+        found = self.controller.image.topics.get(topic)
         return found is None or index >= len(found.partitions)
 
     def _report(
         self, topic_name: str, index: int, transactional_id: str, error: KafkaError
     ) -> None:
-        topic = self._parts.controller.image.topics.get(topic_name)
+        topic = self.controller.image.topics.get(topic_name)
         if topic is None:
             return
         what = (
@@ -193,7 +194,7 @@ class MarkerWriter:
             "Until it ends, read_committed consumers receive neither its records nor later records"
         )
         group = group_name(topic.id, index)
-        self._parts.replica_manager.event_log.report(Kind.TRANSACTION_OPEN, group, what)
+        self.event_log.report(Kind.TRANSACTION_OPEN, group, what)
 
 
 def leave_choice(group: MarkerGroup, permitted: Mapping[Partition, int]) -> MarkerGroup:

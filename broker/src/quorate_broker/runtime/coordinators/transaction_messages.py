@@ -26,9 +26,9 @@ class VerifyTransaction(msgspec.Struct, frozen=True):
     producer_epoch: int
     partitions: tuple[tuple[str, int], ...]
     adds: bool = False
-    compares_epochs: bool = False
-    """Whether the sender reads the `Confirmation`. Version 0.5 neither reads nor sends one, so its
-    verifications need a coordinator that has confirmed its leadership."""
+    compares_epochs: bool = True
+    """Always true: the sender compares the epoch in the `Confirmation` with that of its last
+    marker. The field is part of the wire format."""
     expected: tuple[tuple[str, int], ...] = ()
     """See `commands.PermitPartitions`."""
     node_id: int = -1

@@ -19,23 +19,19 @@ import dataclasses
 import logging
 import uuid
 from collections.abc import Callable, Coroutine, Iterable
+from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
-
-import msgspec
 
 from quorate_broker.core.groups import placement
 from quorate_broker.core.metadata import commands as cluster_commands
 from quorate_broker.core.metadata import producer_ids
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.core.metadata.records import KAFKA_API
-from quorate_broker.core.metadata.state_machine import require
 from quorate_broker.core.partition.hosted import submit_to_all
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.shared_appends import SharingHost
-from quorate_broker.core.partition.verifications import ANY_COORDINATOR
 from quorate_broker.core.raft.quorum_recovery import TERMS_PER_RECOVERY
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch, StateMachine
-from quorate_broker.core.transactions import commands, debts, rules
+from quorate_broker.core.transactions import commands, debts
 from quorate_broker.core.transactions.coordinator import Coordinator
 from quorate_broker.core.transactions.records import TOPIC
 from quorate_broker.core.transactions.states import State
@@ -43,33 +39,33 @@ from quorate_broker.core.transactions.transaction import Transaction
 from quorate_broker.core.transactions.transaction_settings import TransactionSettings
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.admin.view import TransactionReport
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.coordinators import begun_partitions, shared_requests
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse
+from quorate_broker.runtime.coordinators.begun_partitions import BegunPartitions
 from quorate_broker.runtime.coordinators.commit_hold import CommitHold
 from quorate_broker.runtime.coordinators.fencing import Fencing
-from quorate_broker.runtime.coordinators.marker_requests import METHOD as MARKER_METHOD
 from quorate_broker.runtime.coordinators.marker_requests import MarkerRequests
+from quorate_broker.runtime.coordinators.shared_requests import SharedRequests
 from quorate_broker.runtime.coordinators.transaction_lending import TransactionLending
 from quorate_broker.runtime.coordinators.transaction_markers import MarkerWriter
 from quorate_broker.runtime.coordinators.transaction_messages import Confirmation, VerifyTransaction
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager, group_name
 from quorate_broker.runtime.settings.component_settings import transactions
+from quorate_broker.runtime.storage.memory import MemoryBudget
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.transactions")
 
 R = TypeVar("R")
 
-METHOD = "verify-transaction"
-_VERIFY_TIMEOUT_MS = 5_000
+VERIFY_TRANSACTION = Method[VerifyTransaction, Confirmation]("verify-transaction", timeout_ms=5_000)
 MAX_LISTED = 1_000
 """A confirmation lists the partitions of a transaction only if there are no more than this."""
 _EVICTIONS_PER_WARNING = 10_000
-
-
-_asked_decoder = msgspec.msgpack.Decoder(VerifyTransaction)
-_confirmation_decoder = msgspec.msgpack.Decoder(Confirmation)
 
 
 class _NoProducerIdError(KafkaError):
@@ -83,24 +79,30 @@ class _Started(NamedTuple):
     epoch: int
 
 
+@dataclass(eq=False, kw_only=True)
 class TransactionCoordinators:
     """Hosts a broker's transaction coordinators (`kafka.context.Transactions`). `run` is the
     background task that writes their markers."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        marker_requests: MarkerRequests,
-        lending: TransactionLending | None,
-    ) -> None:
-        """`lending` is None without the native data path."""
-        self._lending = lending
-        self._parts = parts
-        self.marker_requests = marker_requests
-        self._verifications = shared_requests.SharedRequests(parts, METHOD, _VERIFY_TIMEOUT_MS)
-        self.begun = begun_partitions.BegunPartitions(parts)
-        self._hosts = parts.transaction_hosts
-        self.fencing = Fencing(parts)
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    calls: Calls
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    memory: MemoryBudget
+    shared: SharedRequests
+    marker_requests: MarkerRequests
+    lending: TransactionLending | None
+    """None without the native data path."""
+
+    def __post_init__(self) -> None:
+        self._hosts: dict[tuple[uuid.UUID, int], SharingHost] = {}
+        """The hosts of the coordinators, by their partition of `__transaction_state`."""
+        self.begun = BegunPartitions(self.shared, self.controller, self.replica_manager)
+        self.fencing = Fencing(
+            self.calls, self.controller, self.leaders, self.replica_manager, self._hosts
+        )
         self._writers: dict[SharingHost, MarkerWriter] = {}
         self._producer_ids: list[int] = []
         """Producer ids fetched in advance, because coordinators cannot wait while they handle a
@@ -110,6 +112,7 @@ class TransactionCoordinators:
         self._timed_out = 0
         self._evicted = 0
         self.hold: CommitHold | None = None
+        self.shared.handle(VERIFY_TRANSACTION, self._confirm_here)
 
     # -- replicas and settings
 
@@ -119,10 +122,9 @@ class TransactionCoordinators:
         if topic.name != TOPIC:
             return
         key = (topic.id, index)
+        assert key not in self._hosts, f"{partition.name} has two transaction coordinators"
         make = self._factory(key, partition)
-        self._hosts[key] = SharingHost(
-            partition, make, ErrorCode.NOT_COORDINATOR, self._parts.clock
-        )
+        self._hosts[key] = SharingHost(partition, make, ErrorCode.NOT_COORDINATOR, self.clock)
 
     def unhost(self, topic_id: uuid.UUID, index: int) -> None:
         host = self._hosts.pop((topic_id, index), None)
@@ -137,15 +139,16 @@ class TransactionCoordinators:
                 host.machine.configure(self._choose_settings())
 
     def _choose_settings(self) -> TransactionSettings:
-        settings = transactions(self._parts.settings)
-        topic = self._parts.controller.image.topics.get(TOPIC)
+        settings = transactions(self.dynamic_config.current)
+        topic = self.controller.image.topics.get(TOPIC)
         coordinators = 1 if topic is None else len(topic.partitions)
-        max_ids = self._parts.memory.transactional_ids(settings.max_ids, coordinators)
-        open_bytes = self._parts.memory.transaction_bytes(settings.max_open_bytes, coordinators)
+        max_ids = self.memory.transactional_ids(settings.max_ids, coordinators)
+        open_bytes = self.memory.transaction_bytes(settings.max_open_bytes, coordinators)
         return dataclasses.replace(settings, max_ids=max_ids, max_open_bytes=open_bytes)
 
     def invariants(self) -> None:
-        """See `Coordinator.invariants`."""
+        """Assert what holds between two commands; see also `Coordinator.invariants`."""
+        assert self._writers.keys() <= {*self._hosts.values()}, "a closed host has a marker writer"
         for host in self._hosts.values():
             if isinstance(host.machine, Coordinator):
                 host.machine.invariants()
@@ -157,7 +160,7 @@ class TransactionCoordinators:
             term = partition.state.term
             self._started.put_nowait(_Started(key, term))
             settings = self._choose_settings()
-            clock = self._parts.clock
+            clock = self.clock
             return Coordinator(
                 settings,
                 self._take_producer_id,
@@ -173,14 +176,14 @@ class TransactionCoordinators:
         return make
 
     def _read_topics_version(self) -> int:
-        return self._parts.controller.image.topics_version
+        return self.controller.image.topics_version
 
     def _find_topic_id(self, name: str) -> uuid.UUID | None:
-        topic = self._parts.controller.image.topics.get(name)
+        topic = self.controller.image.topics.get(name)
         return None if topic is None else topic.id
 
     def _is_shared_id(self, producer_id: int) -> bool:
-        return producer_ids.may_be_shared(self._parts.controller.image, producer_id)
+        return producer_ids.may_be_shared(self.controller.image, producer_id)
 
     def _count_timeout(self) -> None:
         self._timed_out += 1
@@ -205,6 +208,7 @@ class TransactionCoordinators:
 
     async def run(self) -> None:
         """Run a marker writer for each coordinator that becomes active on this broker."""
+        assert self._tasks is None, "the markers are written by two tasks"
         writers: dict[tuple[uuid.UUID, int], asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             self._tasks = tasks
@@ -213,10 +217,19 @@ class TransactionCoordinators:
                 if key in writers:
                     writers.pop(key).cancel()
                 if key in self._hosts:
-                    requests = self.marker_requests
-                    writer = MarkerWriter(self._parts, self._hosts[key], epoch, requests)
+                    writer = self._make_writer(self._hosts[key], epoch)
                     self._writers[self._hosts[key]] = writer
                     writers[key] = tasks.create_task(writer.run())
+
+    def _make_writer(self, host: SharingHost, epoch: int) -> MarkerWriter:
+        return MarkerWriter(
+            clock=self.clock,
+            controller=self.controller,
+            event_log=self.replica_manager.event_log,
+            requests=self.marker_requests,
+            host=host,
+            coordinator_epoch=epoch,
+        )
 
     def start(self, work: Callable[[R], Coroutine[Any, Any, None]], argument: R) -> bool:
         """Run `work` in a task that ends with `run`. Returns False if `run` is not running."""
@@ -239,7 +252,7 @@ class TransactionCoordinators:
         """Return the transaction metrics of this broker."""
         machines = [host.machine for host in self._hosts.values()]
         opened = [one.open_transactions for one in machines if isinstance(one, Coordinator)]
-        wall_ms = self._parts.clock.wall_ms()
+        wall_ms = self.clock.wall_ms()
         began_ms = min((next(iter(each.values())) for each in opened if each), default=wall_ms)
         return TransactionReport(
             open=sum(map(len, opened)),
@@ -251,11 +264,9 @@ class TransactionCoordinators:
 
     async def ensure_topic(self) -> None:
         """Create `__transaction_state` unless it already exists."""
-        image = self._parts.controller.image
-        if TOPIC in image.topics:
+        if TOPIC in self.controller.image.topics:
             return
-        require(image, KAFKA_API)
-        settings = self._parts.settings
+        settings = self.dynamic_config.current
         segment_bytes = settings.transaction_state_log_segment_bytes
         topic = cluster_commands.NewTopic(
             TOPIC,
@@ -265,7 +276,7 @@ class TransactionCoordinators:
             internal=True,
         )
         new = cluster_commands.CreateTopics((topic,))
-        reply = await self._parts.controller.command(new, self._parts.peers)
+        reply = await self.controller.command(new)
         result = reply.results[0]
         if result.code not in (0, ErrorCode.TOPIC_ALREADY_EXISTS):
             raise KafkaError(ErrorCode(result.code), result.message)
@@ -281,7 +292,7 @@ class TransactionCoordinators:
         while True:  # another command may take the id that this one has fetched
             with contextlib.suppress(_NoProducerIdError):
                 return await self._submit(host, transactional_id, command)
-            new_id = await self._parts.controller.new_producer_id(self._parts.peers)
+            new_id = await self.controller.new_producer_id()
             self._producer_ids.append(new_id)
 
     async def _submit(
@@ -320,7 +331,7 @@ class TransactionCoordinators:
             host.submit(commands.ListTransactions(frozenset({State.PREPARE_COMMIT}))),
             host.submit(commands.ListDebts()),
         )
-        topics = self._parts.controller.image.topics_by_id
+        topics = self.controller.image.topics_by_id
         places = (place for debt in owed if debt.committed for place in debt.places)
         return bool(ending) or any(topic_id in topics for topic_id, _ in places)
 
@@ -335,7 +346,7 @@ class TransactionCoordinators:
 
     def _key(self, transactional_id: str) -> tuple[uuid.UUID, int]:
         """Return the `__transaction_state` partition for this id. Raises KafkaError."""
-        topic = self._parts.controller.image.topics.get(TOPIC)
+        topic = self.controller.image.topics.get(TOPIC)
         if topic is None:
             raise KafkaError(ErrorCode.NOT_COORDINATOR, None)
         return topic.id, placement.partition_for(transactional_id, len(topic.partitions))
@@ -351,66 +362,41 @@ class TransactionCoordinators:
     ) -> int:
         """See `kafka.context.Transactions`."""
         listed = tuple(sorted(partitions))
-        asked = VerifyTransaction(transactional_id, *producer, listed, adds, compares_epochs=True)
+        asked = VerifyTransaction(transactional_id, *producer, listed, adds)
         return (await self.confirm_with_usual(asked)).coordinator_epoch
 
     async def confirm_with_usual(self, asked: VerifyTransaction) -> Confirmation:
         """Like `confirm`. On the native data path, a request that adds partitions also asks for
         those to which the producer usually writes."""
-        if asked.adds and self._lending is not None:
-            return await self._lending.add_with_usual(asked, self.confirm)
+        if asked.adds and self.lending is not None:
+            return await self.lending.add_with_usual(asked, self.confirm)
         return await self.confirm(asked)
 
     async def confirm(self, asked: VerifyTransaction) -> Confirmation:
         """Ask the coordinator, on whichever broker it is. Raises the errors of `verify`."""
         group = group_name(*self._key(asked.transactional_id))
-        leader_id = self._parts.leaders.get(group).leader_id
-        if leader_id == self._parts.settings.node_id:
-            return await self._confirm_here(asked)
+        leader_id = self.leaders.get(group).leader_id
         if leader_id == -1:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, None)
         try:
-            answer = await self._verifications.request(leader_id, msgspec.msgpack.encode(asked))
-        except (PeerLost, TimeoutError) as error:
+            return await self.shared.ask(leader_id, VERIFY_TRANSACTION, asked)
+        except NoResponse as error:
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, str(error)) from error
-        return _confirmation_decoder.decode(answer) if answer else Confirmation(ANY_COORDINATOR)
-
-    async def serve(self, body: bytes) -> bytes:
-        """Verify a transaction for another broker. Raises KafkaError, MsgspecError."""
-        return msgspec.msgpack.encode(await self._confirm_here(_asked_decoder.decode(body)))
-
-    async def serve_shared(self, body: bytes) -> bytes:
-        """Serve the requests of several transactions."""
-        handlers = {
-            METHOD: self.serve,
-            MARKER_METHOD: self.marker_requests.serve,
-            begun_partitions.METHOD: self.begun.serve,
-        }
-        return await shared_requests.serve(handlers, body)
 
     async def _confirm_here(self, asked: VerifyTransaction) -> Confirmation:
         transactional_id = asked.transactional_id
         partitions = frozenset(asked.partitions)
         producer = ProducerIdAndEpoch(asked.producer_id, asked.producer_epoch)
-        if asked.compares_epochs:
-            host = self._find_host(transactional_id)
-            expected = frozenset(asked.expected)
-            permitting = commands.PermitPartitions(
-                transactional_id, producer, partitions, asked.adds, expected, asked.node_id
-            )
-            epoch = host.epoch
-            found = await self._submit(host, transactional_id, permitting)
-            is_needed = len(found) <= MAX_LISTED and (bool(expected) or not asked.adds)
-            return Confirmation(epoch, tuple(sorted(found)) if is_needed else ())
-        if asked.adds:
-            version = rules.RAISES_EPOCH
-            adding = commands.AddPartitions(transactional_id, producer, partitions, version)
-            await self.coordinate(transactional_id, adding)
-            return Confirmation(ANY_COORDINATOR)
-        verifying = commands.VerifyPartitions(transactional_id, producer, partitions)
-        if await self.coordinate(transactional_id, verifying):
-            raise KafkaError(ErrorCode.INVALID_TXN_STATE, rules.NOT_ADDED)
-        return Confirmation(ANY_COORDINATOR)
+        host = self._find_host(transactional_id)
+        expected = frozenset(asked.expected)
+        permitting = commands.PermitPartitions(
+            transactional_id, producer, partitions, asked.adds, expected, asked.node_id
+        )
+        epoch = host.epoch
+        found = await self._submit(host, transactional_id, permitting)
+        assert partitions <= found, "a partition is confirmed outside its transaction"
+        is_needed = len(found) <= MAX_LISTED and (bool(expected) or not asked.adds)
+        return Confirmation(epoch, tuple(sorted(found)) if is_needed else ())
 
 
 def _may_begin(command: object) -> bool:

@@ -25,6 +25,7 @@ import functools
 import logging
 import os
 import uuid
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.core.log import reserve
@@ -32,7 +33,6 @@ from quorate_broker.core.log.disk import FULL, NO_DESCRIPTOR
 from quorate_broker.core.log.disk_layers.ballast import BallastDisk
 from quorate_broker.core.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.core.log.jobs import Job
-from quorate_broker.core.metadata import records
 from quorate_broker.core.partition import lending, loan_spec
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.messages import Peer
@@ -43,19 +43,23 @@ from quorate_broker.interfaces.net.clients.limits import choose_max_idle_ms
 from quorate_broker.interfaces.net.file_budget import FileBudget
 from quorate_broker.interfaces.net.lent_sockets import LentSockets
 from quorate_broker.interfaces.net.peers.mesh import Mesh
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.runtime.data_path.client_lending import ClientLending
 from quorate_broker.runtime.data_path.first_batch_questions import FirstBatchQuestions
 from quorate_broker.runtime.data_path.group_commit import GroupCommit
 from quorate_broker.runtime.data_path.small_writes import SmallWrites
 from quorate_broker.runtime.environment import NativeEnvironment
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager, group_name
 from quorate_broker.runtime.settings.component_settings import topic_raft
-from quorate_broker.runtime.storage.disks import Done
-from quorate_broker.shared import config, native
+from quorate_broker.runtime.storage.disks import Disks, Done
+from quorate_broker.runtime.storage.memory import MemoryBudget
+from quorate_broker.shared import native
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig, Settings
 
 if TYPE_CHECKING:
     from quorate_native import DataPath as NativePath
@@ -95,7 +99,7 @@ class Extension(NamedTuple):
     path: NativePath
 
 
-def start_extension(environment: NativeEnvironment, settings: config.Settings) -> Extension:
+def start_extension(environment: NativeEnvironment, settings: Settings) -> Extension:
     """Start the extension's threads. They stay idle until a `DataPath` lends them something."""
     threads = count_threads(settings.native_threads)
     files = environment.make_file_budget()
@@ -112,27 +116,32 @@ class Storage(NamedTuple):
     group_commit: GroupCommit
 
 
+@dataclass(eq=False, kw_only=True)
 class DataPath:
     """Implements `replica_manager.Lending`. Each broker has one instance, on its event loop."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        context: NodeContext,
-        storage: Storage,
-        extension: Extension,
-    ) -> None:
-        assert isinstance(parts.peers, Mesh), "the native data path needs real sockets"
-        self._parts = parts
-        self._mesh = parts.peers
-        self._disk_space, self._ballast, self._timer, self._group_commit = storage
-        self._journal = storage.group_commit.journal
-        self._small_writes = SmallWrites(self._journal, parts.disks, self._ballast)
-        settings = parts.settings
-        self._environment, self._files, self._path = extension
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    mesh: Mesh
+    controller: Controller
+    replica_manager: ReplicaManager
+    leaders: Leaders
+    disks: Disks
+    memory: MemoryBudget
+    context: NodeContext
+    storage: Storage
+    extension: Extension
+
+    def __post_init__(self) -> None:
+        context = self.context
+        self._disk_space, self._ballast, self._timer, self._group_commit = self.storage
+        self._journal = self._group_commit.journal
+        self._small_writes = SmallWrites(self._journal, self.disks, self._ballast)
+        settings = self._settings
+        self._environment, self._files, self._path = self.extension
         self._threads = count_threads(settings.native_threads)
         self.limit_buffers(0)
-        parts.response_memory.share_with(self._path.share_response_memory)
+        context.response_memory.share_with(self._path.share_response_memory)
         self._sockets = LentSockets(self._path, self._socket_closed)
         self.clients = ClientLending(
             context,
@@ -144,11 +153,11 @@ class DataPath:
         assert context.transaction_lending is not None, "the context lacks the extension"
         self._transactions = context.transaction_lending
         self._questions = FirstBatchQuestions(
-            parts, context.transactions, self._transactions, self._path
+            self.dynamic_config, context.transactions, self._transactions, self._path
         )
         self._links: dict[int, Peer] = {}
         """The broker at the other end of each lent connection between brokers."""
-        self._health = parts.replica_manager.health
+        self._health = self.replica_manager.health
         self._hung: set[int] = set()
         self._lease_ms = loan_spec.choose_lease_ms(topic_raft(settings))
         timeout_ms = topic_raft(settings).contact_timeout_ms
@@ -162,12 +171,16 @@ class DataPath:
         self._loop = asyncio.get_running_loop()
         self._next_round: asyncio.TimerHandle | None = None
         self._loop.add_reader(self._path.fileno(), self._take_events)
-        parts.dynamic_config.on_any_change(self.review)
+        self.dynamic_config.on_any_change(self.review)
         self._timer.other_syncs.append(self._list_syncs)
+
+    @property
+    def _settings(self) -> Settings:
+        return self.dynamic_config.current
 
     def limit_buffers(self, other_bytes: int) -> None:
         """Fit the extension's buffers to the memory that `other_bytes` leave."""
-        self._path.limit_buffers(self._parts.memory.native_buffer_bytes(self._threads, other_bytes))
+        self._path.limit_buffers(self.memory.native_buffer_bytes(self._threads, other_bytes))
 
     def close(self) -> None:
         """Close the data path. The logs must be closed first. Blocks while a write of the extension
@@ -184,10 +197,8 @@ class DataPath:
         await self._group_commit.stop()
 
     def _start_group_commit(self) -> None:
-        parts = self._parts
-        is_allowed = parts.controller.image.feature_level >= records.APPEND_JOURNAL
-        is_wanted = parts.settings.log_append_journal_enable and self._has_ample_space
-        if is_allowed and is_wanted and self._group_commit.start(self._path, self._environment):
+        is_wanted = self._settings.log_append_journal_enable and self._has_ample_space
+        if is_wanted and self._group_commit.start(self._path, self._environment):
             self._recall_all()  # the next loans use the journal
 
     def _recall_all(self) -> None:
@@ -198,22 +209,22 @@ class DataPath:
 
     def lend(self, partition: Partition) -> None:
         """Lend the partition's log to the extension, if that is possible now."""
-        spec = self._parts.replica_manager.spec_of(partition)
+        spec = self.replica_manager.spec_of(partition)
         if spec is None or partition.group == METADATA_GROUP:
             partition.decline_loan(FOREVER_MS)
             return
-        is_deleted = spec.topic_id in self._parts.controller.image.deleted_topics
+        is_deleted = spec.topic_id in self.controller.image.deleted_topics
         if is_deleted or not self._may_lend:
             partition.decline_loan(lending.SHORT_LOAN_MS)
             return
         self._drop_recalled(partition)
         self._start_group_commit()
-        topic = self._parts.controller.image.topics_by_id.get(spec.topic_id)
+        topic = self.controller.image.topics_by_id.get(spec.topic_id)
         stamps_times = (
             partition.is_leader
             and topic is not None
             and not spec.is_internal
-            and topic.effective_config(self._parts.settings).message_timestamp_type != "CreateTime"
+            and topic.effective_config(self._settings).message_timestamp_type != "CreateTime"
         )
         offer = loan_spec.Offer(
             self._path,
@@ -221,7 +232,7 @@ class DataPath:
             spec.topic_id.bytes,
             spec.index,
             self._takes_acks_all(partition),
-            self._parts.settings.log_direct_io_enable,
+            self._settings.log_direct_io_enable,
             journal=self._journal if self._group_commit.is_started else None,
             find_leader=functools.partial(self.clients.find_leader, spec.topic_id, spec.index),
             error_codes=GROUP_ERRORS if spec.is_internal else {},
@@ -233,9 +244,9 @@ class DataPath:
             self._schedule_round()
 
     def _lend_link(self, is_leader: bool, peer: Peer) -> int | None:
-        if is_leader and peer.node_id in self._parts.leaders.hung:
+        if is_leader and peer.node_id in self.leaders.hung:
             return None
-        lend = self._mesh.lend_link_to if is_leader else self._mesh.lend_link_from
+        lend = self.mesh.lend_link_to if is_leader else self.mesh.lend_link_from
         if (link := lend(peer, self._sockets)) is not None:
             self._links[link] = peer
         return link
@@ -245,16 +256,16 @@ class DataPath:
         state = partition.state
         if loan_id is None or state.loan is not None:
             return
-        if state.is_transferring and (spec := self._parts.replica_manager.spec_of(partition)):
+        if state.is_transferring and (spec := self.replica_manager.spec_of(partition)):
             self.clients.leaving.add(partition, (spec.topic_id, spec.index))
         if state.writing_loan == loan_id:
-            self._writing_since_ms.setdefault(loan_id, self._parts.clock.monotonic_ms())
+            self._writing_since_ms.setdefault(loan_id, self.clock.monotonic_ms())
         else:
             del self._partitions[loan_id], self._loan_ids[partition]
 
     def review(self) -> None:
         """Take back the logs and connections that a change of the metadata or settings affects."""
-        self._path.resize(self._parts.settings.disk_threads)
+        self._path.resize(self._settings.disk_threads)
         self._start_group_commit()
         self.clients.review()
         for partition in self._partitions.values():
@@ -274,18 +285,17 @@ class DataPath:
     def _takes_acks_all(self, partition: Partition) -> bool:
         """Whether acks=all writes are accepted. `kafka.produce.batch_appender` uses the same
         rule."""
-        parts = self._parts
-        spec = parts.replica_manager.spec_of(partition)
-        topic = None if spec is None else parts.controller.image.topics_by_id.get(spec.topic_id)
+        spec = self.replica_manager.spec_of(partition)
+        topic = None if spec is None else self.controller.image.topics_by_id.get(spec.topic_id)
         if spec is None or topic is None or not partition.is_leader:
             return False
-        asked = topic.min_in_sync(spec.index, parts.settings)
-        return asked == 1 or len(parts.leaders.get(partition.group).isr) >= asked
+        asked = topic.min_in_sync(spec.index, self._settings)
+        return asked == 1 or len(self.leaders.get(partition.group).isr) >= asked
 
     @property
     def _may_lend(self) -> bool:
         """The extension stamps records and offsets with the machine's clock."""
-        return self._has_ample_space and self._parts.clock.may_stamp_alone
+        return self._has_ample_space and self.clock.may_stamp_alone
 
     @property
     def _has_ample_space(self) -> bool:
@@ -322,7 +332,7 @@ class DataPath:
 
     def _list_loans(self) -> list[lending.Loan]:
         """List the loans for the metrics, which cover only the users' topics."""
-        is_internal = self._parts.replica_manager.is_internal
+        is_internal = self.replica_manager.is_internal
         loans = (one.state.loan for one in self._partitions.values() if not is_internal(one))
         return [loan for loan in loans if loan is not None]
 
@@ -336,7 +346,7 @@ class DataPath:
 
     def count_traffic(self) -> None:
         """Add the extension's traffic by partition to the broker's counters."""
-        traffic = self._parts.replica_manager.traffic
+        traffic = self.replica_manager.traffic
         for (topic_id, index), (produced, fetched, batches) in self._path.take_traffic():
             group = group_name(uuid.UUID(bytes=topic_id), index)
             traffic.recent[group].add(produced, fetched, batches)
@@ -348,7 +358,6 @@ class DataPath:
             self._next_round = self._loop.call_later(self._round_s, self._run_round)
 
     def _run_round(self) -> None:
-        parts = self._parts
         self._next_round = None
         if self._partitions or self.clients:
             self._schedule_round()
@@ -356,10 +365,10 @@ class DataPath:
         self._check_disk()
         self._remove_hung_followers()
         self._apply(self._path.run_round(QUIET_REPORTS))
-        max_idle_ms = choose_max_idle_ms(parts.settings.connections_max_idle_ms)
+        max_idle_ms = choose_max_idle_ms(self._settings.connections_max_idle_ms)
         self._path.limit_idle_clients(max_idle_ms, self._files.is_scarce)
-        self._path.set_linger(parts.settings.native_linger_ms)
-        parts.quota_manager.renew_allowances(parts.clock.monotonic_ms())
+        self._path.set_linger(self._settings.native_linger_ms)
+        self.context.quota_manager.renew_allowances(self.clock.monotonic_ms())
         if not self._may_lend:
             self._recall_all()
         self._group_commit.reuse_full_files()
@@ -367,8 +376,8 @@ class DataPath:
 
     def _remove_hung_followers(self) -> None:
         """Keep the loans from waiting for a broker whose disk has begun to hang."""
-        hung = self._parts.leaders.hung - self._hung
-        self._hung = set(self._parts.leaders.hung)
+        hung = self.leaders.hung - self._hung
+        self._hung = set(self.leaders.hung)
         for partition in tuple(self._partitions.values()) if hung else ():
             loan = partition.state.loan
             for peer in loan.raft.peers if loan is not None and loan.raft.is_leader else ():
@@ -376,7 +385,7 @@ class DataPath:
                     partition.remove_lent_peer(peer)
 
     def _check_disk(self) -> None:
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         oldest_ms = next(iter(self._writing_since_ms.values()), now_ms)
         is_hung = now_ms - oldest_ms >= HUNG_DISK_MS
         if is_hung and not self._health.is_disk_hung:
@@ -397,7 +406,7 @@ class DataPath:
             self._end_write(ended)
         self._sockets.deliver(received)
         if self._path.take_has_room():
-            self._mesh.backlogs.announce_room()
+            self.mesh.backlogs.announce_room()
         self._transactions.take_ended_markers()
         self._questions.take()
 
@@ -405,7 +414,7 @@ class DataPath:
         """Apply the reports to their replicas. The resulting I/O and failures are handled only
         after the last report. Otherwise a recall or a newer report could take effect before the
         remaining reports."""
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         failures = []
         for report in reports:
             partition = self._partitions[report.loan]
@@ -445,7 +454,7 @@ class DataPath:
     def _list_syncs(self) -> list[tuple[int, int]]:
         """List the running syncs of recalled loans. A sync that hangs causes a recall, and its
         duration is measured from that recall."""
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         return [
             (self._partitions[loan_id].log.active_handle, now_ms - since_ms)
             for loan_id, since_ms in self._writing_since_ms.items()

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 from quorate_broker.core.partition.verifications import ANY_COORDINATOR
 from quorate_broker.interfaces.kafka.produce.transactional_produce import ADDS_SINCE_VERSION
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators.transaction_lending import Permit, TransactionLending
 from quorate_broker.runtime.coordinators.transaction_messages import Confirmation, VerifyTransaction
 from quorate_broker.runtime.coordinators.transactions import TransactionCoordinators
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import KafkaError
 
 if TYPE_CHECKING:
@@ -22,14 +22,16 @@ if TYPE_CHECKING:
 
 
 class FirstBatchQuestions:
+    """Takes the extension's questions, and gives it a permit or a refusal for each."""
+
     def __init__(
         self,
-        parts: BrokerComponents,
+        dynamic_config: DynamicConfig,
         coordinators: TransactionCoordinators,
         lending: TransactionLending,
         borrower: Borrower,
     ) -> None:
-        self._parts = parts
+        self._dynamic_config = dynamic_config
         self._coordinators = coordinators
         self._lending = lending
         self._borrower = borrower
@@ -52,11 +54,11 @@ class FirstBatchQuestions:
 
     async def _confirm(self, question: Question) -> Confirmation:
         adds = question.version >= ADDS_SINCE_VERSION
-        if not (adds or self._parts.settings.transaction_partition_verification_enable):
+        if not (adds or self._dynamic_config.current.transaction_partition_verification_enable):
             return Confirmation(ANY_COORDINATOR)
         producer = question.producer_id, question.producer_epoch
         partitions = tuple(question.partitions)
-        asked = VerifyTransaction(question.transactional_id, *producer, partitions, adds, True)
+        asked = VerifyTransaction(question.transactional_id, *producer, partitions, adds)
         return await self._coordinators.confirm_with_usual(asked)
 
 

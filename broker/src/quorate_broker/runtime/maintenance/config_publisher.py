@@ -22,15 +22,18 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import Disk
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.topics import tiered_topics
 from quorate_broker.interfaces.admin.view import AppliedSettings
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.runtime.settings import config_cache
 from quorate_broker.runtime.settings.component_settings import (
     GROUP_SETTINGS,
@@ -40,7 +43,7 @@ from quorate_broker.runtime.settings.component_settings import (
 )
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import config
-from quorate_broker.shared.config import dynamic_config
+from quorate_broker.shared.config import DynamicConfig, Settings, dynamic_config
 from quorate_broker.shared.config.compatibility import kafka_settings
 from quorate_broker.shared.errors import KafkaError
 
@@ -107,33 +110,34 @@ READ_AT_USE = frozenset(
 """The settings that need no callback, because the code reads the current value at each use."""
 
 
+@dataclass(eq=False, kw_only=True)
 class ConfigPublisher:
     """Applies cluster settings. Call `publish` when the metadata changes. `run` is the background
     task that saves the settings and reports the status."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        disks: Disks,
-        disk: Disk,
-        datadir: DataDir,
-        send_gossip: Callable[[], None],
-    ) -> None:
-        self._parts = parts
-        self._disks = disks
-        self._disk = disk
-        self._datadir = datadir
-        self._send_gossip = send_gossip
+    dynamic_config: DynamicConfig
+    controller: Controller
+    leaders: Leaders
+    replica_manager: ReplicaManager
+    disks: Disks
+    disk: Disk
+    datadir: DataDir
+    send_gossip: Callable[[], None]
+
+    def __post_init__(self) -> None:
         self._saved: config.ClusterConfig | None = None
         self._may_restart = False
         self._wakeup = asyncio.Event()
 
+    @property
+    def _settings(self) -> Settings:
+        return self.dynamic_config.current
+
     def subscribe(self, context: NodeContext) -> None:
         """Register callbacks for the settings whose values are stored by components."""
-        parts = self._parts
-        dynamic_config = self._parts.dynamic_config
+        dynamic_config = self.dynamic_config
         dynamic_config.on_change(
-            ("disk.threads",), lambda: self._disks.resize(dynamic_config.current.disk_threads)
+            ("disk.threads",), lambda: self.disks.resize(dynamic_config.current.disk_threads)
         )
         dynamic_config.on_change(
             (
@@ -142,7 +146,7 @@ class ConfigPublisher:
                 "delete.topic.enable",
                 *tiered_topics.CLUSTER_SETTINGS,
             ),
-            lambda: parts.controller.configure(dynamic_config.current),
+            lambda: self.controller.configure(dynamic_config.current),
         )
         dynamic_config.on_change(
             ("replica.lag.time.max.ms", "producer.id.expiration.ms"), self._set_limits
@@ -158,14 +162,14 @@ class ConfigPublisher:
 
     def publish(self, image: Image) -> None:
         """Apply the settings of a new metadata image."""
-        own = image.settings.get(self._parts.settings.node_id, {})
+        own = image.settings.get(self._settings.node_id, {})
         everybody = image.settings.get(0, {})
         cluster_config = config.ClusterConfig(
             image.settings_version, everybody, own, image.defaults
         )
-        before = self._parts.dynamic_config.without_effect
-        self._parts.dynamic_config.update(cluster_config)
-        if added := self._parts.dynamic_config.without_effect - before:
+        before = self.dynamic_config.without_effect
+        self.dynamic_config.update(cluster_config)
+        if added := self.dynamic_config.without_effect - before:
             kafka_settings.warn(sorted(added))
         self._set_write_caching(image)
         self._wakeup.set()
@@ -173,8 +177,8 @@ class ConfigPublisher:
     def _set_write_caching(self, image: Image) -> None:
         """Apply `write.caching` immediately. Once it is turned off, no record may be acknowledged
         before it is synced."""
-        settings = self._parts.settings
-        self._parts.replica_manager.set_write_caching(
+        settings = self._settings
+        self.replica_manager.set_write_caching(
             {
                 topic.id: caching
                 for topic in image.topics.values()
@@ -206,12 +210,12 @@ class ConfigPublisher:
 
     @property
     def _is_saved(self) -> bool:
-        cluster_config = self._parts.dynamic_config.cluster
+        cluster_config = self.dynamic_config.cluster
         return cluster_config.version == 0 or cluster_config == self._saved
 
     def _gossip_status(self) -> None:
-        dynamic_config = self._parts.dynamic_config
-        me = self._parts.settings.node_id
+        dynamic_config = self.dynamic_config
+        me = self._settings.node_id
         standing = AppliedSettings(
             dynamic_config.cluster.version,
             dynamic_config.needs_restart,
@@ -219,20 +223,18 @@ class ConfigPublisher:
             dynamic_config.unknown,
             tuple(sorted(dynamic_config.cluster.this_broker)),
         )
-        if standing != self._parts.leaders.standings.get(me):
-            self._parts.leaders.standings[me] = standing
-            self._send_gossip()
+        if standing != self.leaders.standings.get(me):
+            self.leaders.standings[me] = standing
+            self.send_gossip()
 
     async def save(self) -> bool:
         """Save the cluster's settings for the next start, and return whether they are on disk."""
         if self._is_saved:
-            return self._parts.dynamic_config.cluster.version != 0
-        cluster_config = self._parts.dynamic_config.cluster
-        content = config_cache.encode(cluster_config, self._datadir.node.cluster_id)
+            return self.dynamic_config.cluster.version != 0
+        cluster_config = self.dynamic_config.cluster
+        content = config_cache.encode(cluster_config, self.datadir.node.cluster_id)
         try:
-            await self._disks.call(
-                lambda: config_cache.write(self._disk, self._datadir.path, content)
-            )
+            await self.disks.call(lambda: config_cache.write(self.disk, self.datadir.path, content))
         except OSError as error:
             log.warning("The cluster's settings cannot be saved for the next start: %s", error)
             return False
@@ -244,29 +246,27 @@ class ConfigPublisher:
 
         Does nothing on other brokers. Returns False if the attempt must be retried.
         """
-        controller = self._parts.controller
+        controller = self.controller
         image = controller.image
-        if image.feature_level < records.SETTINGS or image.settings_version or not controller.leads:
+        if not image.cluster_id or image.settings_version or not controller.leads:
             return True
-        first = dynamic_config.seeds(self._parts.dynamic_config.file)
+        first = dynamic_config.seeds(self.dynamic_config.file)
         try:
             seed = commands.ChangeSettings(put=first, seed=True)
-            await controller.command(seed, self._parts.peers)
+            await controller.command(seed)
         except KafkaError as error:
             log.info("Initial cluster settings not committed, trying again: %s", error)
             return False
         return True
 
     def _set_limits(self) -> None:
-        settings = self._parts.settings
-        for partition in self._parts.replica_manager:
+        settings = self._settings
+        for partition in self.replica_manager:
             partition.set_limits(
                 settings.replica_lag_time_max_ms, settings.producer_id_expiration_ms
             )
 
     def _set_metadata_log(self) -> None:
-        settings = self._parts.settings
-        self._parts.controller.snapshot_every(
-            settings.metadata_log_max_record_bytes_between_snapshots
-        )
-        self._parts.controller.partition.configure_log(metadata_log(settings))
+        settings = self._settings
+        self.controller.snapshot_every(settings.metadata_log_max_record_bytes_between_snapshots)
+        self.controller.partition.configure_log(metadata_log(settings))

@@ -23,14 +23,19 @@ import contextlib
 import logging
 import uuid
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
 
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import DeletedTopic
 from quorate_broker.core.metadata.topics import tiered_topics
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared import waiting
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 from quorate_broker.shared.errors import KafkaError
 
 log = logging.getLogger("quorate_broker.node.maintenance.deleted_topics")
@@ -93,21 +98,21 @@ def find_surplus(
     return surplus
 
 
+@dataclass(eq=False, kw_only=True)
 class DeletedTopicFiles:
     """Purges deleted topics in the background task `run`. `folders` lists the partition directories
     of the deleted topics on this broker."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        datadir: DataDir,
-        disk_space: DiskSpaceMonitor,
-        folders: Collection[Folder],
-    ) -> None:
-        self._parts = parts
-        self._datadir = datadir
-        self._disk_space = disk_space
-        self._folders = folders
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    controller: Controller
+    replica_manager: ReplicaManager
+    disks: Disks
+    datadir: DataDir
+    disk_space: DiskSpaceMonitor
+    folders: Collection[Folder]
+
+    def __post_init__(self) -> None:
         self._sizes: dict[Folder, int] = {}
         """The size of each directory. It is measured only once, because nothing writes there."""
 
@@ -116,17 +121,16 @@ class DeletedTopicFiles:
 
     async def purge_due(self) -> None:
         """Purge the deleted topics that have expired, or that exceed this disk's limit."""
-        parts = self._parts
-        deleted = parts.controller.image.deleted_topics
+        deleted = self.controller.image.deleted_topics
         if not (deleted or self._sizes):
             return
-        if parts.controller.leads:
-            retention_ms = parts.settings.topic_delete_retention_ms
-            expired = find_expired(deleted, parts.clock.expiry_ms(), retention_ms)
+        if self.controller.leads:
+            retention_ms = self.dynamic_config.current.topic_delete_retention_ms
+            expired = find_expired(deleted, self.clock.expiry_ms(), retention_ms)
             await self._purge(expired, "topic.delete.retention.ms has passed")
         sizes = await self._measure()
-        if self._disk_space.total_bytes:
-            limit_bytes = self._disk_space.total_bytes // DISK_SHARE_DIVISOR
+        if self.disk_space.total_bytes:
+            limit_bytes = self.disk_space.total_bytes // DISK_SHARE_DIVISOR
             surplus = find_surplus(list_local(deleted), sizes, limit_bytes)
             await self._purge(surplus, "files of deleted topics took more than a tenth of the disk")
 
@@ -138,7 +142,7 @@ class DeletedTopicFiles:
         """
         sizes = await self._measure()
         chosen = choose_oldest(
-            list_local(self._parts.controller.image.deleted_topics), sizes, wanted_bytes
+            list_local(self.controller.image.deleted_topics), sizes, wanted_bytes
         )
         try:
             async with asyncio.timeout(PURGE_TIMEOUT_S):
@@ -148,27 +152,27 @@ class DeletedTopicFiles:
             # There is no cluster leader, so the caller must find other data to delete.
             chosen = []
         going = {*chosen, *self._find_purged()}
-        await self._parts.replica_manager.changes.until(
-            lambda: going.isdisjoint(topic_id for topic_id, _ in self._folders), DELETION_TIMEOUT_S
+        await self.replica_manager.changes.until(
+            lambda: going.isdisjoint(topic_id for topic_id, _ in self.folders), DELETION_TIMEOUT_S
         )
         return sum(sizes.get(topic_id, 0) for topic_id in going)
 
     def _find_purged(self) -> set[uuid.UUID]:
         """Return the purged topics whose files are still being deleted, which can take a while."""
-        image = self._parts.controller.image
-        here = {topic_id for topic_id, _ in self._folders}
+        image = self.controller.image
+        here = {topic_id for topic_id, _ in self.folders}
         return here - image.deleted_topics.keys() - image.topics_by_id.keys()
 
     async def _measure(self) -> dict[uuid.UUID, int]:
         """Return the size of each deleted topic on this disk, in bytes."""
-        folders = tuple(self._folders)
+        folders = tuple(self.folders)
         new = [one for one in folders if one not in self._sizes]
         # Measuring fails if a topic has just been purged or restored. The next call tries again.
         with contextlib.suppress(OSError):
-            measure = lambda: [self._datadir.group_bytes(*one) for one in new]  # noqa: E731
-            measured = await self._parts.disks.call(measure) if new else []
+            measure = lambda: [self.datadir.group_bytes(*one) for one in new]  # noqa: E731
+            measured = await self.disks.call(measure) if new else []
             self._sizes.update(zip(new, measured, strict=True))
-        self._sizes = {one: size for one, size in self._sizes.items() if one in self._folders}
+        self._sizes = {one: size for one, size in self._sizes.items() if one in self.folders}
         found: dict[uuid.UUID, int] = {}
         for (topic_id, _), size in self._sizes.items():
             found[topic_id] = found.get(topic_id, 0) + size
@@ -179,11 +183,11 @@ class DeletedTopicFiles:
         retries."""
         if not topic_ids:
             return False
-        deleted = self._parts.controller.image.deleted_topics
+        deleted = self.controller.image.deleted_topics
         names = [deleted[one].topic.name for one in topic_ids if one in deleted]
         command = commands.PurgeTopics(tuple(map(str, topic_ids)))
         try:
-            await self._parts.controller.command(command, self._parts.peers)
+            await self.controller.command(command)
         except KafkaError as error:
             log.info("Files of deleted topics cannot be removed yet: %s", error.message or error)
             return False

@@ -5,19 +5,14 @@ A broker that does not answer in time is left out. Read next: `admin.brokers.bro
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 import shutil
-
-import msgspec
+from collections.abc import Iterable
 
 from quorate_broker.interfaces.admin.view import DiskSpace
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.shared.errors import KafkaError
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import Peers
 
-METHOD = "disk-usage"
-TIMEOUT_MS = 2_000
+DISK_USAGE = Method[None, DiskSpace]("disk-usage", timeout_ms=2_000)
 
 
 def measure(path: str) -> DiskSpace:
@@ -28,20 +23,12 @@ def measure(path: str) -> DiskSpace:
     return DiskSpace(path, usage.free, usage.used + usage.free)
 
 
-def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    return msgspec.msgpack.encode(measure(parts.settings.data_dir))
+def handle(calls: Calls, path: str) -> None:
+    """Tell other brokers the usage of the disk that holds `path`."""
+    calls.handle(DISK_USAGE, lambda _: measure(path))
 
 
-async def of_others(parts: BrokerComponents) -> dict[int, DiskSpace]:
-    found = {}
-
-    async def ask(node_id: int) -> None:
-        with contextlib.suppress(PeerLost, TimeoutError, KafkaError):
-            answer = await parts.peers.request(node_id, METHOD, b"", timeout_ms=TIMEOUT_MS)
-            found[node_id] = msgspec.msgpack.decode(answer, type=DiskSpace)
-
-    async with asyncio.TaskGroup() as tasks:
-        for node_id in parts.controller.image.brokers:
-            if node_id != parts.settings.node_id and parts.peers.alive(node_id):
-                tasks.create_task(ask(node_id))
-    return found
+async def of_others(calls: Calls, peers: Peers, node_ids: Iterable[int]) -> dict[int, DiskSpace]:
+    """Return the disks of those brokers that run and respond, without this broker's disk."""
+    others = [one for one in node_ids if one != peers.me.node_id and peers.alive(one)]
+    return (await calls.ask_all(others, DISK_USAGE, None)).received

@@ -8,22 +8,17 @@ deleted. Next: `groups.offsets`.
 
 from __future__ import annotations
 
-import asyncio
 import uuid
 from collections.abc import Mapping
 
 import msgspec
 
 from quorate_broker.core.groups.commands import FindReadOffsets
-from quorate_broker.interfaces.kafka.context import Context
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.coordinators.groups import OFFSETS_TOPIC
-from quorate_broker.runtime.replicas.replica_manager import group_name
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.runtime.coordinators.groups import OFFSETS_TOPIC, GroupCoordinators
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.shared.errors import ErrorCode, KafkaError
-
-METHOD = "read-offsets"
-TIMEOUT_MS = 2_000
 
 LowestOffsets = dict[tuple[str, int], int]
 """The lowest offset that any group has committed, by topic and partition."""
@@ -45,52 +40,55 @@ class Reply(msgspec.Struct, frozen=True):
     """The lowest offsets, as (topic, partition, offset)."""
 
 
-async def serve(context: Context, body: bytes) -> bytes:
-    """Report offsets to another broker. Raises KafkaError COORDINATOR_LOAD_IN_PROGRESS."""
-    asked = msgspec.msgpack.decode(body, type=Request)
-    return msgspec.msgpack.encode(await _find_here(context, asked))
+READ_OFFSETS = Method[Request, Reply]("read-offsets", timeout_ms=2_000)
 
 
-async def _find_here(context: Context, asked: Request) -> Reply:
-    found = await context.coordinate_all(FindReadOffsets(asked.topics))
-    return Reply(
-        tuple(one.partition_index for one in found),
-        tuple((*where, offset) for one in found for where, offset in one.lowest.items()),
-    )
+class ReadOffsets:
+    """Asks all group coordinators of the cluster, and answers for those of this broker."""
 
+    def __init__(
+        self, calls: Calls, controller: Controller, leaders: Leaders, groups: GroupCoordinators
+    ) -> None:
+        self._calls = calls
+        self._controller = controller
+        self._leaders = leaders
+        self._groups = groups
+        calls.handle(READ_OFFSETS, self._find_here)
 
-async def find(
-    parts: BrokerComponents, context: Context, topics: Mapping[str, uuid.UUID]
-) -> LowestOffsets:
-    """Return the lowest committed offsets. Raises KafkaError if a coordinator is unavailable."""
-    offsets_topic = parts.controller.image.topics.get(OFFSETS_TOPIC)
-    if offsets_topic is None:  # no group has ever committed
-        return {}
-    indexes = range(len(offsets_topic.partitions))
-    leaders = {parts.leaders.get(group_name(offsets_topic.id, i)).leader_id for i in indexes}
-    asked = Request(dict(topics))
-    replies = await asyncio.gather(*(_ask(parts, context, one, asked) for one in sorted(leaders)))
-    missing = {*indexes}.difference(*(reply.partitions for reply in replies))
-    if missing:
-        text = f"partition {min(missing)} of {OFFSETS_TOPIC} has no coordinator at the moment"
-        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, text)
-    found: LowestOffsets = {}
-    for reply in replies:
-        for topic, partition, offset in reply.lowest:
-            found[topic, partition] = min(offset, found.get((topic, partition), offset))
-    return found
+    async def find(self, topics: Mapping[str, uuid.UUID]) -> LowestOffsets:
+        """Return the lowest committed offsets. Raises KafkaError if a coordinator is missing."""
+        offsets_topic = self._controller.image.topics.get(OFFSETS_TOPIC)
+        if offsets_topic is None:  # no group has ever committed
+            return {}
+        leaders = {self._leaders.get(group).leader_id for group in offsets_topic.groups}
+        replies = await self._ask_all(sorted(leaders), Request(dict(topics)))
+        indexes = range(len(offsets_topic.partitions))
+        missing = {*indexes}.difference(*(reply.partitions for reply in replies))
+        if missing:
+            text = f"partition {min(missing)} of {OFFSETS_TOPIC} has no coordinator at the moment"
+            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, text)
+        found: LowestOffsets = {}
+        for reply in replies:
+            for topic, partition, offset in reply.lowest:
+                found[topic, partition] = min(offset, found.get((topic, partition), offset))
+        return found
 
+    async def _ask_all(self, node_ids: list[int], asked: Request) -> list[Reply]:
+        if -1 in node_ids:
+            text = f"a partition of {OFFSETS_TOPIC} has no leader"
+            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, text)
+        responses = await self._calls.ask_all(node_ids, READ_OFFSETS, asked)
+        for node_id, error in responses.failed.items():
+            if isinstance(error, KafkaError):
+                raise error
+            text = f"broker {node_id}, a coordinator of consumer groups, does not answer"
+            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, text) from error
+        return list(responses.received.values())
 
-async def _ask(parts: BrokerComponents, context: Context, node_id: int, asked: Request) -> Reply:
-    if node_id == parts.settings.node_id:
-        return await _find_here(context, asked)
-    if node_id == -1:
-        text = f"a partition of {OFFSETS_TOPIC} has no leader"
-        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, text)
-    body = msgspec.msgpack.encode(asked)
-    try:
-        answer = await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-    except (PeerLost, TimeoutError) as error:
-        text = f"broker {node_id}, a coordinator of consumer groups, does not answer"
-        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, text) from error
-    return msgspec.msgpack.decode(answer, type=Reply)
+    async def _find_here(self, asked: Request) -> Reply:
+        """Raises KafkaError COORDINATOR_LOAD_IN_PROGRESS."""
+        found = await self._groups.coordinate_all(FindReadOffsets(asked.topics))
+        return Reply(
+            tuple(one.partition_index for one in found),
+            tuple((*where, offset) for one in found for where, offset in one.lowest.items()),
+        )

@@ -26,8 +26,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator
-
-import msgspec
+from dataclasses import dataclass
 
 from quorate_broker.core.log import reserve
 from quorate_broker.core.metadata.image import Topic
@@ -35,15 +34,18 @@ from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.raft.progress import NEVER_MS
-from quorate_broker.interfaces.kafka.context import Context
-from quorate_broker.interfaces.net.peers.peers import PeerLost
-from quorate_broker.runtime.components import BrokerComponents
-from quorate_broker.runtime.maintenance import dropped_records, oldest_segments, read_offsets
-from quorate_broker.runtime.maintenance.dropped_records import DropRecords
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
+from quorate_broker.runtime.maintenance import dropped_records, oldest_segments
+from quorate_broker.runtime.maintenance.dropped_records import DropRecords, RecordDropper
 from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.runtime.maintenance.oldest_segments import LocalLog, SealedSegment
+from quorate_broker.runtime.maintenance.read_offsets import ReadOffsets
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas import retention_hold
 from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST, DiskSpaceMonitor
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig, Settings
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 
@@ -53,7 +55,6 @@ RETRY_S = 1.0
 """The pause after an attempt that freed no space."""
 DELETION_TIMEOUT_S = 5.0
 """How long each attempt waits for the files to be deleted."""
-TIMEOUT_MS = 2_000
 EXPIRED_INTERVAL_MS = 5_000
 SKIP_MS = 10_000
 """How long a partition is skipped after its leader did not answer, or refused to drop records."""
@@ -63,21 +64,24 @@ UPLOAD_WAIT_MS = 5_000
 Local = tuple[Topic, int, Partition]
 
 
+@dataclass(eq=False, kw_only=True)
 class SpaceReclaimer:
     """Frees disk space when it is scarce. `run` is the background task."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        context: Context,
-        disk_space: DiskSpaceMonitor,
-        retention: LogRetention,
-        free_deleted_topics: Callable[[int], Awaitable[int]],
-    ) -> None:
-        self._parts = parts
-        self._context = context
-        self._disk_space = disk_space
-        self._retention = retention
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    peers: Peers
+    controller: Controller
+    replica_manager: ReplicaManager
+    disk_space: DiskSpaceMonitor
+    retention: LogRetention
+    read_offsets: ReadOffsets
+    dropper: RecordDropper
+    free_deleted_topics: Callable[[int], Awaitable[int]]
+    """A function that purges deleted topics until it has freed about the given number of bytes.
+    It returns the number of bytes freed."""
+
+    def __post_init__(self) -> None:
         self._expired_ms = NEVER_MS
         """The time at which this class last applied retention."""
         self._progress_ms = NEVER_MS
@@ -88,18 +92,19 @@ class SpaceReclaimer:
         self._budget = LogRateLimit(1, 60_000)
         self.choose = oldest_segments.choose
         """The function that chooses the segments. A simulator wraps it to check the choices."""
-        self.free_deleted_topics = free_deleted_topics
-        """A function that purges deleted topics until it has freed about the given number of bytes.
-        It returns the number of bytes freed."""
+
+    @property
+    def _settings(self) -> Settings:
+        return self.dynamic_config.current
 
     async def run(self) -> None:
         while True:
-            was_scarce = self._disk_space.is_scarce
-            await self._disk_space.wait_until_scarce()
+            was_scarce = self.disk_space.is_scarce
+            await self.disk_space.wait_until_scarce()
             if not was_scarce:
-                self._progress_ms = self._parts.clock.monotonic_ms()
-            is_known = await self._disk_space.measure()  # the last pass may have freed space
-            if is_known and not self._disk_space.is_scarce:
+                self._progress_ms = self.clock.monotonic_ms()
+            is_known = await self.disk_space.measure()  # the last pass may have freed space
+            if is_known and not self.disk_space.is_scarce:
                 continue
             if not (is_known and await self.reclaim()):
                 await asyncio.sleep(RETRY_S)
@@ -112,33 +117,32 @@ class SpaceReclaimer:
             return True
         if (wanted := self._count_wanted_bytes()) and await self.free_deleted_topics(wanted):
             return True
-        if await self._disk_space.measure() and not self._disk_space.is_scarce:
+        if await self.disk_space.measure() and not self.disk_space.is_scarce:
             return True  # an earlier purge has freed enough space in the meantime
         if await self._delete_expired():
             return True
-        if self._parts.settings.storage_full_policy != DROP_OLDEST or self._expects_upload():
+        if self._settings.storage_full_policy != DROP_OLDEST or self._expects_upload():
             return False
         if not self._count_wanted_bytes():
             return False
         try:
             return await self._drop_oldest()
         except KafkaError as error:
-            if self._budget.take(self._parts.clock.monotonic_ms()):
+            if self._budget.take(self.clock.monotonic_ms()):
                 text = "Disk space is short, and no old records are deleted yet: %s"
                 log.warning(text, error.message or error)
             return False
 
     def _count_wanted_bytes(self) -> int:
         """How much to delete at the cost of records, or 0 if only moves make the space scarce."""
-        parts = self._parts
-        disk = self._disk_space
-        me = Member(parts.peers.me.node_id, parts.peers.me.incarnation)
-        moving_bytes = parts.replica_manager.retired_log_bytes + sum(
+        disk = self.disk_space
+        me = Member(self.peers.me.node_id, self.peers.me.incarnation)
+        moving_bytes = self.replica_manager.retired_log_bytes + sum(
             partition.state.size_bytes
-            for topic in parts.controller.image.topics.values()
+            for topic in self.controller.image.topics.values()
             for info in topic.partitions
             if me not in info.voters
-            and (partition := parts.replica_manager.peek(topic.id, info.index))
+            and (partition := self.replica_manager.peek(topic.id, info.index))
         )
         if moving_bytes and disk.free_bytes + moving_bytes >= reserve.SCARCE * disk.reserve_bytes:
             return 0
@@ -157,24 +161,26 @@ class SpaceReclaimer:
             )
             for group, (_, _, partition) in local.items()
         ]
-        starts = oldest_segments.choose(logs, self._disk_space.wanted_bytes)
+        starts = oldest_segments.choose(logs, self.disk_space.wanted_bytes)
         if not starts or not await self._delete(local, starts, is_uploaded=True):
             return False
-        self._progress_ms = self._parts.clock.monotonic_ms()
+        self._progress_ms = self.clock.monotonic_ms()
         return True
 
     async def _delete_held(self) -> bool:
         """Delete the oldest of the records that only the hold after a restore keeps."""
         local: dict[str, Local] = {}
         ends: dict[str, int] = {}
-        now_ms = self._parts.clock.monotonic_ms()
+        settings = self._settings
+        expiry_ms = self.clock.expiry_ms()
+        now_ms = self.clock.monotonic_ms()
         for topic, index, partition in self._with_leaders():
             if (
                 topic.restored_ms
                 and now_ms - self._refused_ms.get(partition.group, NEVER_MS) >= SKIP_MS
             ):
                 partition.refresh()
-                if end := retention_hold.find_releasable(self._parts, topic, partition):
+                if end := retention_hold.find_releasable(topic, partition, settings, expiry_ms):
                     local[partition.group] = topic, index, partition
                     ends[partition.group] = end
         if not ends or not (wanted := self._count_wanted_bytes()):
@@ -189,41 +195,41 @@ class SpaceReclaimer:
 
     def _expects_upload(self) -> bool:
         """Whether an upload may soon free space."""
-        if self._parts.clock.monotonic_ms() - self._progress_ms >= UPLOAD_WAIT_MS:
+        if self.clock.monotonic_ms() - self._progress_ms >= UPLOAD_WAIT_MS:
             return False
         return any(
-            topic.effective_config(self._parts.settings).uploads
+            topic.effective_config(self._settings).uploads
             and partition.log.start_offset < partition.log.active_offset
             for topic, _, partition in self._with_leaders()
         )
 
     async def _delete_expired(self) -> bool:
         """Apply retention ahead of schedule, and return whether that deleted anything."""
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         if now_ms - self._expired_ms < EXPIRED_INTERVAL_MS:
             return False
         self._expired_ms = now_ms
-        moved = self._retention.apply(check_all=True)
+        moved = self.retention.apply(check_all=True)
         await self._wait_until_freed(moved)
         return bool(moved)
 
     async def _drop_oldest(self) -> bool:
         """Drop the oldest segments. Raises KafkaError if committed offsets are unavailable."""
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         refused_ms = self._refused_ms.items()
         self._refused_ms = {one: at for one, at in refused_ms if now_ms - at < SKIP_MS}
         topics = {topic.name: topic.id for topic, _, _ in self._local_partitions()}
-        read = await read_offsets.find(self._parts, self._context, topics) if topics else {}
+        read = await self.read_offsets.find(topics) if topics else {}
         local = {one[2].group: one for one in self._local_partitions() if one[0].name in topics}
         logs = [
             self._describe(topic, partition, read.get((topic.name, index)))
             for topic, index, partition in local.values()
         ]
         # Count again, because more may be needed by now.
-        wanted = min(self._disk_space.wanted_bytes, self._count_wanted_bytes())
+        wanted = min(self.disk_space.wanted_bytes, self._count_wanted_bytes())
         starts = self.choose(logs, wanted)
         if not starts:
-            self._disk_space.release_producers()
+            self.disk_space.release_producers()
         return await self._delete(local, starts, is_uploaded=False)
 
     async def _delete(
@@ -243,9 +249,9 @@ class SpaceReclaimer:
 
     def _with_leaders(self) -> Iterator[Local]:
         """Yield the online local replicas of users' topics, if they have a leader."""
-        for topic in tuple(self._parts.controller.image.topics.values()):
+        for topic in tuple(self.controller.image.topics.values()):
             for info in () if topic.internal else topic.partitions:
-                partition = self._parts.replica_manager.peek(topic.id, info.index)
+                partition = self.replica_manager.peek(topic.id, info.index)
                 if (
                     partition is not None
                     and not partition.is_stopped
@@ -256,14 +262,14 @@ class SpaceReclaimer:
     def _local_partitions(self) -> Iterator[Local]:
         """Yield the local replicas whose oldest segments may be dropped now."""
         for topic, index, partition in self._with_leaders():
-            if topic.effective_config(self._parts.settings).cleanup_policy == "delete":
+            if topic.effective_config(self._settings).cleanup_policy == "delete":
                 partition.refresh()
                 is_stored = dropped_records.would_release_objects(partition.state.remote)
                 if partition.group not in self._refused_ms and not is_stored:
                     yield topic, index, partition
 
     def _describe(self, topic: Topic, partition: Partition, read_offset: int | None) -> LocalLog:
-        config = topic.effective_config(self._parts.settings)
+        config = topic.effective_config(self._settings)
         state = partition.state
         return LocalLog(
             group=partition.group,
@@ -276,7 +282,7 @@ class SpaceReclaimer:
 
     def _segments(self, partition: Partition, end_offset: int) -> tuple[SealedSegment, ...]:
         found = partition.log
-        wall_ms = self._parts.clock.wall_ms()
+        wall_ms = self.clock.wall_ms()
         return tuple(
             SealedSegment(end, segment.size, found.written_ms(segment, wall_ms))
             for segment, end in found.sealed_segments(found.planned_start, end_offset)
@@ -285,25 +291,19 @@ class SpaceReclaimer:
     async def _ask_leader(self, local: Local, start: int, is_uploaded: bool, is_held: bool) -> bool:
         """Ask the leader to drop the records before `start`, and return whether it agreed."""
         topic, index, partition = local
-        me = self._parts.settings.node_id
+        me = self._settings.node_id
         asked = DropRecords(topic.id, index, start, me, is_uploaded, is_held)
         try:
-            if partition.state.leader_id == me:
-                dropped_records.drop(self._parts, asked)
-            else:
-                body = msgspec.msgpack.encode(asked)
-                method = dropped_records.METHOD
-                leader_id = partition.state.leader_id
-                await self._parts.peers.request(leader_id, method, body, timeout_ms=TIMEOUT_MS)
-        except (KafkaError, PeerLost, TimeoutError) as error:
+            await self.dropper.ask(partition.state.leader_id, asked)
+        except (KafkaError, NoResponse) as error:
             log.info("%s: old records are kept for now: %s", partition.name, error)
-            self._refused_ms[partition.group] = self._parts.clock.monotonic_ms()
+            self._refused_ms[partition.group] = self.clock.monotonic_ms()
             return False
         return True
 
     async def _wait_until_freed(self, starts: dict[Partition, int]) -> None:
         """Wait until the local files are deleted, so that the next attempt does not count them."""
-        await self._parts.replica_manager.changes.until(
+        await self.replica_manager.changes.until(
             lambda: all(_is_freed(one, start) for one, start in starts.items()), DELETION_TIMEOUT_S
         )
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.settings.component_settings import topic_retention
 from quorate_broker.shared.config import Settings
 
@@ -19,10 +18,8 @@ def held_until_ms(topic: Topic, settings: Settings) -> int:
     return topic.restored_ms and topic.restored_ms + settings.restore_retention_hold_ms
 
 
-def find_releasable(parts: BrokerComponents, topic: Topic, partition: Partition) -> int:
+def find_releasable(topic: Topic, partition: Partition, settings: Settings, now_ms: int) -> int:
     """Return the offset before which only a hold that is not strict keeps the records, or 0."""
-    settings = parts.settings
-    now_ms = parts.clock.expiry_ms()
     if settings.restore_retention_hold_strict or now_ms >= held_until_ms(topic, settings):
         return 0
     limits = topic_retention(topic.effective_config(settings))

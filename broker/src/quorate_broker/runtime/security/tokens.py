@@ -19,13 +19,12 @@ import asyncio
 import logging
 import pathlib
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from urllib.parse import unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.security import membership, oauth
 from quorate_broker.core.security.jwks import KeySet
 from quorate_broker.core.security.sasl import (
@@ -81,13 +80,7 @@ class UnknownGroupsLog:
 class Tokens:
     """Validates the bearer tokens that a broker receives."""
 
-    def __init__(
-        self,
-        settings: config.Settings,
-        clock: Clock,
-        feature_level: Callable[[], int] = lambda: records.FEATURE_LEVEL,
-    ) -> None:
-        self._feature_level = feature_level
+    def __init__(self, settings: config.Settings, clock: Clock) -> None:
         self._url = settings.sasl_oauthbearer_jwks_endpoint_url
         self._authorities = settings.sasl_oauthbearer_ssl_truststore_location
         self._token_file = settings.sasl_oauthbearer_jwks_endpoint_token_location
@@ -130,13 +123,6 @@ class Tokens:
         token = oauth.read_token(step.token, self._rules, self._clock.wall_ms())
         if step.authzid not in ("", token.claimed.principal.name):
             raise AuthenticationFailed("a client asked to act as another user")
-        has_groups = token.claimed.groups - {membership.UNKNOWN}
-        if has_groups and self._feature_level() < records.USER_GROUPS:
-            # An older broker would run a forwarded request without the denials for these groups.
-            raise AuthenticationUnavailable(
-                f"a token with groups needs feature level {records.USER_GROUPS}: raise the level, "
-                "or unset sasl.oauthbearer.groups.claim.name"
-            )
         keys = self._keys
         identity = None if keys is None else keys.verify(token)
         if identity is None:

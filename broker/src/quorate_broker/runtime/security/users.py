@@ -86,15 +86,6 @@ class Users:
         command = commands.AlterUsers(tuple(users), self._context.authenticator.decoy_key)
         _, expected = user_changes.alter(self._context.image, command)
         assert isinstance(expected, commands.UserResults)
-        if self._context.image.feature_level < records.USER_GROUPS and any(
-            one.groups for one in users
-        ):
-            # An older leader would ignore the groups, and apply the rest of these users' changes.
-            others = iter(await self.change(client, [one for one in users if not one.groups]))
-            return tuple(
-                refusal if change.groups else next(others)
-                for change, refusal in zip(users, expected.results, strict=True)
-            )
         reply = await metadata_commands.submit(self._context, command, TIMEOUT_MS)
         # If the command was retried after a failover, the first attempt may already have made the
         # changes, and the reply lists none. Log the expected changes instead.
@@ -191,7 +182,7 @@ class Users:
         """Create the users in the file at `path`, and retry until the cluster has a user."""
         reported = ""
         while not self._context.image.credentials.decoy_key:
-            if self._context.image.feature_level >= records.SECURITY:
+            if self._context.image.cluster_id:
                 problem = await self._try_create_first(path)
                 if problem and problem != reported:
                     log.warning("The users in %s are not created yet: %s", path, problem)

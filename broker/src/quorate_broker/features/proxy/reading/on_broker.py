@@ -12,7 +12,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-import msgspec
 from starlette.types import Scope
 
 from quorate_broker.core.security.principal import Client
@@ -24,7 +23,8 @@ from quorate_broker.interfaces.client import versions
 from quorate_broker.interfaces.client.gateway import ANY_BROKER, REQUEST_MS
 from quorate_broker.interfaces.kafka.broker_context import BrokerContext
 from quorate_broker.interfaces.net.clients import on_behalf
-from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
+from quorate_broker.interfaces.net.peers.calls import Calls
+from quorate_broker.interfaces.net.peers.peers import NoResponse
 from quorate_broker.shared import config
 from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -38,7 +38,7 @@ class LocalBackend:
     """Implements `proxy.reading.service.Backend`."""
 
     context: BrokerContext
-    peers: Peers
+    calls: Calls
     in_flight: dict[int, asyncio.Semaphore] = field(
         default_factory=lambda: collections.defaultdict(
             lambda: asyncio.Semaphore(REQUESTS_PER_BROKER)
@@ -57,7 +57,7 @@ class LocalBackend:
         return access.client_of(scope)
 
     def connect(self, user: Client) -> LocalTransport:
-        return LocalTransport(self.context, self.peers, self.in_flight, user)
+        return LocalTransport(self.context, self.calls, self.in_flight, user)
 
     def watch_credential(self, scope: Scope) -> Callable[[], None]:
         identity: Identity = scope["state"]["identity"]
@@ -80,25 +80,24 @@ class LocalTransport:
     """Implements `client.gateway.Transport`."""
 
     context: BrokerContext
-    peers: Peers
+    calls: Calls
     in_flight: dict[int, asyncio.Semaphore]
     client: Client
 
     async def ask(self, node_id: int, request: object, version: int | None, wait_ms: int) -> Any:
         version = versions.newest(request, version)
         asked = on_behalf.encode(self.client, request, version, omits_records=wait_ms > 0)
-        body = msgspec.msgpack.encode(asked)
         timeout_ms = REQUEST_MS + wait_ms
         if node_id in (ANY_BROKER, self.context.me):
-            answer = await on_behalf.serve(self.context, body)
+            answer = await on_behalf.serve(self.context, asked)
         else:
             try:
                 async with contextlib.nullcontext() if wait_ms else self.in_flight[node_id]:
-                    answer = await self.peers.request(
-                        node_id, on_behalf.METHOD, body, (), timeout_ms
+                    answer = await self.calls.ask(
+                        node_id, on_behalf.KAFKA_REQUEST, asked, timeout_ms=timeout_ms
                     )
-            except PeerLost as error:
-                message = f"broker {node_id} is not reachable; try again"
+            except NoResponse as error:
+                message = f"broker {node_id} does not respond; try again"
                 raise KafkaError(ErrorCode.NETWORK_EXCEPTION, message) from error
         return codec.decode(APIS[asked.api_key].response, version, memoryview(answer))[0]
 

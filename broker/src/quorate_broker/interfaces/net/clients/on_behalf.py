@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import inspect
 import math
+from collections.abc import Awaitable, Callable
 
 import msgspec
 
@@ -27,10 +28,10 @@ from quorate_broker.interfaces.kafka.context import Call, CloseAfterResponse, Pe
 from quorate_broker.interfaces.kafka.dispatch import ROUTES, CloseConnection
 from quorate_broker.interfaces.net.clients.request_time import RequestTimer
 from quorate_broker.interfaces.net.clients.throttling import ConnectionThrottle
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
-METHOD = "kafka-request"
 BYTE_RATES: dict[int, str] = {ApiKey.PRODUCE: PRODUCER_BYTE_RATE, ApiKey.FETCH: CONSUMER_BYTE_RATE}
 
 
@@ -48,6 +49,9 @@ class RunRequest(msgspec.Struct, frozen=True, tag="request"):
     groups: frozenset[str] = frozenset()
 
 
+KAFKA_REQUEST = Method[RunRequest, bytes]("kafka-request")
+
+
 def encode(
     client: Client, request: object, version: int, omits_records: bool = False
 ) -> RunRequest:
@@ -59,9 +63,18 @@ def encode(
     )
 
 
-async def serve(context: BrokerContext, body: bytes) -> bytes:
-    """Run a request for the HTTP Proxy of this broker or of another one."""
-    asked = msgspec.msgpack.decode(body, type=RunRequest)
+def handle(calls: Calls, context: BrokerContext, refuse_if_fenced: Callable[[], None]) -> None:
+    """Serve the HTTP Proxies of all brokers, as long as this broker may serve clients."""
+
+    def serve_unless_fenced(asked: RunRequest) -> Awaitable[bytes]:
+        refuse_if_fenced()
+        return serve(context, asked)
+
+    calls.handle(KAFKA_REQUEST, serve_unless_fenced)
+
+
+async def serve(context: BrokerContext, asked: RunRequest) -> bytes:
+    """Run a request of an HTTP Proxy. A Fetch that exceeds a quota gets an empty response."""
     try:
         return await run(context, asked, "")
     except _QuotaExceeded as exceeded:

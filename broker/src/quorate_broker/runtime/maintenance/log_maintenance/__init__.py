@@ -13,17 +13,30 @@ of their own.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import logging
+from dataclasses import dataclass
+from random import Random
 
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.core.metadata.conditions import Conditions
+from quorate_broker.interfaces.net.peers.peers import Peers
+from quorate_broker.runtime.feature_ports import BackupHolds
 from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
 from quorate_broker.runtime.maintenance.log_maintenance.deadlines import CompactionDeadlines
 from quorate_broker.runtime.maintenance.log_maintenance.leftovers import Leftovers
 from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.runtime.maintenance.log_maintenance.scrubbing import LogScrubbing
+from quorate_broker.runtime.maintenance.log_maintenance.task import LocalLogs
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.compaction_report import CompactionReport
 from quorate_broker.runtime.storage.disks import Disks
+from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.shared import config
+from quorate_broker.shared.cluster_clock import ClusterClock
+from quorate_broker.shared.config import DynamicConfig
 
 log = logging.getLogger("quorate_broker.node.maintenance.log_maintenance")
 """The level of this logger applies to all tasks."""
@@ -44,19 +57,75 @@ WATCHED_SETTINGS = (
 """A change of one of these settings wakes the tasks and is applied to the open logs."""
 
 
+@dataclass(eq=False, kw_only=True)
 class LogMaintenance:
     """Runs retention, compaction and scrubbing for a broker. `run` is the background task."""
 
-    def __init__(self, parts: BrokerComponents, disks: Disks, disk_space: DiskSpaceMonitor) -> None:
-        self.retention = LogRetention(parts, disk_space)
-        self.leftovers = Leftovers(parts)
-        self.compaction, self.internal_compaction = (
-            LogCompaction(parts, disks, disk_space, self.leftovers, is_internal)
-            for is_internal in (False, True)
+    dynamic_config: DynamicConfig
+    clock: ClusterClock
+    random: Random
+    peers: Peers
+    controller: Controller
+    replica_manager: ReplicaManager
+    leaders: Leaders
+    backups: BackupHolds
+    disks: Disks
+    disk_space: DiskSpaceMonitor
+    memory: MemoryBudget
+    conditions: Conditions
+    report: CompactionReport
+
+    def __post_init__(self) -> None:
+        logs = LocalLogs(
+            self.dynamic_config, self.controller, self.replica_manager, self.leaders, self.backups
         )
-        self.deadlines = CompactionDeadlines(parts, self.compaction, self.internal_compaction)
-        self.scrubbing = LogScrubbing(parts, disks)
-        parts.dynamic_config.on_change(WATCHED_SETTINGS, self._apply_settings)
+        self.retention = LogRetention(
+            dynamic_config=self.dynamic_config,
+            clock=self.clock,
+            logs=logs,
+            controller=self.controller,
+            replica_manager=self.replica_manager,
+            disk_space=self.disk_space,
+        )
+        self.leftovers = Leftovers(
+            dynamic_config=self.dynamic_config, clock=self.clock, logs=logs, disks=self.disks
+        )
+        self.compaction = LogCompaction(
+            dynamic_config=self.dynamic_config,
+            clock=self.clock,
+            logs=logs,
+            replica_manager=self.replica_manager,
+            disks=self.disks,
+            disk_space=self.disk_space,
+            memory=self.memory,
+            report=self.report,
+            leftovers=self.leftovers,
+            is_internal=False,
+        )
+        self.internal_compaction = dataclasses.replace(self.compaction, is_internal=True)
+        self.deadlines = CompactionDeadlines(
+            dynamic_config=self.dynamic_config,
+            clock=self.clock,
+            logs=logs,
+            peers=self.peers,
+            controller=self.controller,
+            replica_manager=self.replica_manager,
+            leaders=self.leaders,
+            memory=self.memory,
+            conditions=self.conditions,
+            report=self.report,
+            ordinary=self.compaction,
+            internal=self.internal_compaction,
+        )
+        self.scrubbing = LogScrubbing(
+            dynamic_config=self.dynamic_config,
+            clock=self.clock,
+            logs=logs,
+            random=self.random,
+            controller=self.controller,
+            disks=self.disks,
+        )
+        self.dynamic_config.on_change(WATCHED_SETTINGS, self._apply_settings)
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:

@@ -22,10 +22,8 @@ from quorate_broker.core.log.compaction import cleaner
 from quorate_broker.core.log.disk import FULL
 from quorate_broker.core.log.errors import CorruptLogError
 from quorate_broker.core.log.log import Log
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.maintenance.log_maintenance.leftovers import Leftovers
 from quorate_broker.runtime.maintenance.log_maintenance.task import (
     CHECK_INTERVAL_S,
@@ -33,8 +31,11 @@ from quorate_broker.runtime.maintenance.log_maintenance.task import (
     take_offline,
 )
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor, TemporarySpace
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.runtime.settings.component_settings import topic_cleaner
+from quorate_broker.runtime.storage.compaction_report import CompactionReport
 from quorate_broker.runtime.storage.disks import Disks
+from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import Clock
@@ -74,32 +75,30 @@ class _Obstacle:
     may_retry: Callable[[cleaner.Cleaning], bool]
 
 
+@dataclass(eq=False, kw_only=True)
 class LogCompaction(MaintenanceTask):
     """Compacts either the internal topics or the other topics, in the background task `run`."""
 
-    def __init__(
-        self,
-        parts: BrokerComponents,
-        disks: Disks,
-        disk_space: DiskSpaceMonitor,
-        leftovers: Leftovers,
-        is_internal: bool,
-    ) -> None:
-        super().__init__(parts)
-        self._is_internal = is_internal
-        self._queue = WorkQueue.SLOW if is_internal else WorkQueue.COMPACTION
-        self._disks = disks
-        self._disk_space = disk_space
-        self._leftovers = leftovers
+    replica_manager: ReplicaManager
+    disks: Disks
+    disk_space: DiskSpaceMonitor
+    memory: MemoryBudget
+    report: CompactionReport
+    leftovers: Leftovers
+    is_internal: bool
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self._queue = WorkQueue.SLOW if self.is_internal else WorkQueue.COMPACTION
         # A full disk still accepts offset commits, which would fill it without compaction.
-        self._space = TemporarySpace(disk_space, may_take_all=is_internal)
+        self._space = TemporarySpace(self.disk_space, may_take_all=self.is_internal)
         self._obstacles: WeakKeyDictionary[Partition, _Obstacle] = WeakKeyDictionary()
         self._due_ms: Mapping[Partition, int] = {}
 
     def expedite(self, due_ms: Mapping[Partition, int]) -> None:
         """Sets the logs that are compacted however little is dirty, each with its deadline."""
-        is_internal = self._parts.replica_manager.is_internal
-        own = (one for one in due_ms if is_internal(one) == self._is_internal)
+        is_internal = self.replica_manager.is_internal
+        own = (one for one in due_ms if is_internal(one) == self.is_internal)
         self._due_ms = {one: due_ms[one] for one in own}
         if self._due_ms:
             self.wake()
@@ -112,8 +111,8 @@ class LogCompaction(MaintenanceTask):
     async def run(self) -> None:
         while True:
             cleaned = 0
-            local = await pacing.finish(pacing.collect(self._local_partitions()))
-            topics = {one: topic for topic, one in local if topic.internal == self._is_internal}
+            local = await pacing.finish(pacing.collect(self.logs))
+            topics = {one: topic for topic, one in local if topic.internal == self.is_internal}
             async for partition in pacing.paced(self._take_turns(topics)):
                 is_enabled = self._settings.log_cleaner_enable
                 if is_enabled and await self.clean(topics[partition], partition):
@@ -133,16 +132,16 @@ class LogCompaction(MaintenanceTask):
 
     def _describe_rules(self, topic: Topic, partition: Partition) -> tuple[bool, int, int] | None:
         """Returns the current settings that decide which records a compaction may remove."""
-        if (config := self._find_config(topic, partition)) is None:
+        if (config := self.logs.find_config(topic, partition)) is None:
             return None
         is_enabled = self._settings.log_cleaner_enable
         return is_enabled, config.min_compaction_lag_ms, config.delete_retention_ms
 
     async def clean(self, topic: Topic, partition: Partition) -> bool:
         """Compact one log if it is due, and return whether it was compacted."""
-        if partition.is_stopped or self._is_pinned(partition):
+        if partition.is_stopped or self.logs.is_pinned(partition):
             return False
-        config = self._find_config(topic, partition)
+        config = self.logs.find_config(topic, partition)
         cleaning = None if config is None else self._plan(config, partition)
         if config is None or cleaning is None:
             self._obstacles.pop(partition, None)
@@ -156,7 +155,7 @@ class LogCompaction(MaintenanceTask):
         def is_wanted() -> bool:
             return self._describe_rules(topic, partition) == planned
 
-        await self._disk_space.measure()
+        await self.disk_space.measure()
         left_bytes = self._space.left_bytes
         while await self._run_step(partition, cleaning, is_wanted):
             if cleaning.is_finished:
@@ -165,7 +164,7 @@ class LogCompaction(MaintenanceTask):
             if partition.is_stopped or not is_same or not is_wanted():
                 break
         if not cleaning.is_finished:
-            await self._disks.call(cleaning.close, self._queue)
+            await self.disks.call(cleaning.close, self._queue)
         return False
 
     async def _finish(
@@ -173,10 +172,10 @@ class LogCompaction(MaintenanceTask):
     ) -> bool:
         """Returns whether no segment was skipped. `left_bytes` was the space at the start."""
         if config.max_compaction_lag_ms < cleaner.FOREVER_MS:
-            await self._leftovers.erase(partition)
+            await self.leftovers.erase(partition)
         if not (missing_bytes := cleaning.missing_bytes):
             self._obstacles.pop(partition, None)
-            self._parts.compaction.compactions += 1
+            self.report.compactions += 1
             return True
         log.warning(
             "%s: compaction has skipped a segment that needs %d KiB of disk space, because only "
@@ -196,27 +195,26 @@ class LogCompaction(MaintenanceTask):
     def _postpone(
         self, partition: Partition, reason: str, may_retry: Callable[[cleaner.Cleaning], bool]
     ) -> None:
-        self._parts.compaction.failures += 1
+        self.report.failures += 1
         self._obstacles[partition] = _Obstacle(reason, may_retry)
 
     def _plan(self, config: TopicConfig, partition: Partition) -> cleaner.Cleaning | None:
         found = partition.log
         state = partition.state
-        clock = self._parts.clock
-        policy = topic_cleaner(self._settings, config, self._parts.memory)
+        clock = self.clock
+        policy = topic_cleaner(self._settings, config, self.memory)
         policy = dataclasses.replace(
             policy,
-            map_keys=policy.map_keys // (INTERNAL_KEYS_DIVISOR if self._is_internal else 1),
+            map_keys=policy.map_keys // (INTERNAL_KEYS_DIVISOR if self.is_internal else 1),
             # While the clocks disagree, a tombstone's time counts from the later one.
             delete_retention_ms=min(MAX_INT64, policy.delete_retention_ms + clock.doubt_ms()),
-            removes_aborts=self._parts.controller.image.feature_level >= records.PURGED_ABORTS,
         )
         return cleaner.plan(
             found,
             policy,
             clock.expiry_ms(),
             min(state.last_stable_offset, found.next_offset),
-            self._find_held_offset(partition),
+            self.logs.find_held_offset(partition),
             high_watermark=state.high_watermark,
             is_due=partition in self._due_ms and policy.has_deadline,
         )
@@ -231,7 +229,7 @@ class LogCompaction(MaintenanceTask):
         while found.swapping and not partition.is_stopped and partition.log is found:
             await self._wait(SWAP_POLL_S)
         self._space.release()
-        await self._disk_space.measure()
+        await self.disk_space.measure()
         return is_taken
 
     async def _write_step(
@@ -265,11 +263,11 @@ class LogCompaction(MaintenanceTask):
         is_wanted: Callable[[], bool],
     ) -> bool:
         # A backup may have begun meanwhile.
-        while self._is_pinned(partition) and self._space.left_bytes >= 0:
+        while self.logs.is_pinned(partition) and self._space.left_bytes >= 0:
             await self._wait(BACKUP_POLL_S)
         if partition.is_stopped or partition.log is not found:
             return False
-        if self._is_pinned(partition) or not is_wanted():
+        if self.logs.is_pinned(partition) or not is_wanted():
             why = "its files take needed space" if is_wanted() else "its settings have changed"
             log.info("%s: compaction discarded, because %s", partition.name, why)
             with partition.changing():
@@ -279,8 +277,8 @@ class LogCompaction(MaintenanceTask):
             is_taken = found.swap(cleaned)  # unless retention has deleted the segments first
         if is_taken:
             _log_cleaning(partition, cleaned)
-            self._parts.compaction.removed_records += cleaned.records_removed
-            self._parts.compaction.freed_bytes += max(0, cleaned.bytes_before - cleaned.bytes_after)
+            self.report.removed_records += cleaned.records_removed
+            self.report.freed_bytes += max(0, cleaned.bytes_before - cleaned.bytes_after)
         return is_taken
 
     async def _run_in_thread(
@@ -288,7 +286,7 @@ class LogCompaction(MaintenanceTask):
     ) -> cleaner.CleanerResult | None:
         """Stops if the replica is closed or fails, and if the task is cancelled."""
         is_stopped = threading.Event()
-        clock = self._parts.clock
+        clock = self.clock
         throttle = ByteRateLimit(
             clock, lambda: self._settings.log_cleaner_io_max_bytes_per_second, is_stopped
         )
@@ -298,7 +296,7 @@ class LogCompaction(MaintenanceTask):
             is_stopped.set()
 
         def spend(size: int) -> None:
-            self._parts.compaction.io_bytes += size
+            self.report.io_bytes += size
             throttle.consume(size)
 
         def look() -> None:
@@ -308,7 +306,7 @@ class LogCompaction(MaintenanceTask):
         partition.add_waiter(look)
         try:
             with partition.busy():
-                return await self._disks.call(lambda: cleaning.run(spend, self._space), self._queue)
+                return await self.disks.call(lambda: cleaning.run(spend, self._space), self._queue)
         except asyncio.CancelledError:
             stop()
             raise
@@ -322,7 +320,7 @@ class LogCompaction(MaintenanceTask):
             return  # the error is harmless: retention or recovery has deleted the input files
         if isinstance(error, OSError) and error.errno in FULL:
             log.warning("%s: compaction postponed: %s", partition.name, error)
-            self._postpone(partition, NO_SPACE, lambda _: not self._disk_space.is_short)
+            self._postpone(partition, NO_SPACE, lambda _: not self.disk_space.is_short)
         else:
             take_offline(partition, error)
 

@@ -14,17 +14,22 @@ from weakref import WeakKeyDictionary
 
 from quorate_broker.core.log.compaction import cleaner, deadline
 from quorate_broker.core.log.compaction.cleaner import CleanerPolicy
-from quorate_broker.core.metadata.conditions import Condition, Trouble
+from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
 from quorate_broker.runtime.maintenance.log_maintenance.task import (
     CHECK_INTERVAL_S,
     MaintenanceTask,
 )
 from quorate_broker.runtime.membership import gossip
+from quorate_broker.runtime.metadata.controller import Controller
+from quorate_broker.runtime.replicas.leaders import Leaders
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.runtime.settings.component_settings import topic_cleaner
+from quorate_broker.runtime.storage.compaction_report import CompactionReport
+from quorate_broker.runtime.storage.memory import MemoryBudget
 from quorate_broker.shared import pacing
 
 CHECKS_PER_WAIT = 8
@@ -54,14 +59,23 @@ class _Pass:
     """The reason for each overdue partition."""
 
 
+@dataclass(eq=False, kw_only=True)
 class CompactionDeadlines(MaintenanceTask):
     """Watches the compacted logs of a broker in the background task `run`."""
 
-    def __init__(
-        self, parts: BrokerComponents, ordinary: LogCompaction, internal: LogCompaction
-    ) -> None:
-        super().__init__(parts)
-        self._compactions = {False: ordinary, True: internal}
+    peers: Peers
+    controller: Controller
+    replica_manager: ReplicaManager
+    leaders: Leaders
+    memory: MemoryBudget
+    conditions: Conditions
+    report: CompactionReport
+    ordinary: LogCompaction
+    internal: LogCompaction
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self._compactions = {False: self.ordinary, True: self.internal}
         self._watched: WeakKeyDictionary[Partition, _Watched] = WeakKeyDictionary()
 
     async def run(self) -> None:
@@ -71,7 +85,7 @@ class CompactionDeadlines(MaintenanceTask):
     def _check_all(self) -> pacing.Steps[float]:
         """Returns the seconds until the next check."""
         found = _Pass()
-        for topic in tuple(self._parts.controller.image.topics.values()):
+        for topic in tuple(self.controller.image.topics.values()):
             for index, partition, policy in self._list_compacted(topic):
                 if reason := self._check(topic, partition, policy, found):
                     found.overdue[f"{topic.name}/{index}"] = reason
@@ -79,8 +93,8 @@ class CompactionDeadlines(MaintenanceTask):
             yield
         for compaction in self._compactions.values():
             compaction.expedite(found.due_ms)
-        report = self._parts.compaction
-        conditions = self._parts.conditions
+        report = self.report
+        conditions = self.conditions
         report.dirty_bytes = found.dirty_bytes
         report.lag_ms = found.lag_ms
         report.compacted_ms = found.compacted_ms
@@ -96,18 +110,18 @@ class CompactionDeadlines(MaintenanceTask):
     def _list_compacted(self, topic: Topic) -> Iterator[tuple[int, Partition, CleanerPolicy]]:
         if not (config := topic.effective_config(self._settings)).compacts:
             return
-        policy = topic_cleaner(self._settings, config, self._parts.memory)
+        policy = topic_cleaner(self._settings, config, self.memory)
         for info in topic.partitions:
-            partition = self._parts.replica_manager.peek(topic.id, info.index)
+            partition = self.replica_manager.peek(topic.id, info.index)
             is_online = partition is not None and not partition.is_stopped
-            if partition is not None and is_online and self._find_config(topic, partition):
+            if partition is not None and is_online and self.logs.find_config(topic, partition):
                 yield info.index, partition, policy
 
     def _check(
         self, topic: Topic, partition: Partition, policy: CleanerPolicy, found: _Pass
     ) -> str | None:
         """Returns why the log is overdue, or None if it is not."""
-        wall_ms = self._parts.clock.wall_ms()
+        wall_ms = self.clock.wall_ms()
         log = partition.log
         watched = self._watch(partition, wall_ms)
         offset = deadline.find_dirty_offset(log)
@@ -120,15 +134,15 @@ class CompactionDeadlines(MaintenanceTask):
             found.interval_s = min(found.interval_s, policy.wait_ms / 1000 / CHECKS_PER_WAIT)
             lag_ms = wall_ms - since_ms if is_dirty else 0
             found.lag_ms = max(found.lag_ms, lag_ms if since_ms != deadline.UNKNOWN_MS else 0)
-            held = self._find_held_offset(partition)
-            purges = cleaner.is_purge_due(log, policy, self._parts.clock.expiry_ms(), held)
+            held = self.logs.find_held_offset(partition)
+            purges = cleaner.is_purge_due(log, policy, self.clock.expiry_ms(), held)
             if self._settings.log_cleaner_enable and (purges or lag_ms > policy.wait_ms):
                 found.due_ms[partition] = since_ms + policy.max_compaction_lag_ms
                 is_old = wall_ms - watched.times.find_ms(log, log.active_offset) > policy.wait_ms
                 self._seal(partition, is_old or log.active_offset < log.clean_to)
             if reason is None and lag_ms > policy.max_compaction_lag_ms:
                 reason = self._explain_delay(partition, policy)
-        now_ms = self._parts.clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         if reason is None or watched.late_since_ms is None:
             watched.late_since_ms = None if reason is None else now_ms
             return None
@@ -140,14 +154,14 @@ class CompactionDeadlines(MaintenanceTask):
             watched = self._watched[partition] = _Watched(deadline.WriteTimes(wall_ms))
         partition.refresh()
         log = partition.log
-        claimed = self._parts.leaders.extents.get(partition.group)
+        claimed = self.leaders.extents.get(partition.group)
         if partition.is_leader:
             watched.times.note(log, wall_ms)
         elif (
             claimed is not None
             and claimed.term >= partition.state.term
             and claimed.end_offset <= log.next_offset
-            and self._parts.peers.alive(partition.state.leader_id)
+            and self.peers.alive(partition.state.leader_id)
         ):
             watched.times.note(log, wall_ms - CLAIM_AGE_MS)
         return watched
@@ -167,13 +181,13 @@ class CompactionDeadlines(MaintenanceTask):
         min_lag_ms = policy.min_compaction_lag_ms
         if not self._settings.log_cleaner_enable:
             return "log.cleaner.enable is false"
-        if self._is_pinned(partition):
+        if self.logs.is_pinned(partition):
             return "a backup is still reading the log"
         if state.last_stable_offset < min(state.high_watermark, sealed_to):
             return "a transaction is still open"
         if state.high_watermark < sealed_to:
             return "the newest records are not replicated yet"
         newest_ms = log.newest_ms_around(deadline.find_dirty_offset(log))
-        if min_lag_ms and newest_ms > self._parts.clock.expiry_ms() - min_lag_ms:
+        if min_lag_ms and newest_ms > self.clock.expiry_ms() - min_lag_ms:
             return "the records' timestamps are newer than min.compaction.lag.ms allows"
         return "compaction is too slow for max.compaction.lag.ms"

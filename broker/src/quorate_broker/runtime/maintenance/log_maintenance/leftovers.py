@@ -13,17 +13,18 @@ from __future__ import annotations
 import functools
 import logging
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
 from quorate_broker.core.log.log import Log
 from quorate_broker.core.log.recovery import distrust
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.raft.progress import NEVER_MS
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.maintenance.log_maintenance.task import (
     CHECK_INTERVAL_S,
     MaintenanceTask,
 )
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config.setting import MAX_INT64
@@ -31,11 +32,14 @@ from quorate_broker.shared.config.setting import MAX_INT64
 log = logging.getLogger("quorate_broker.node.maintenance.log_maintenance.leftovers")
 
 
+@dataclass(eq=False, kw_only=True)
 class Leftovers(MaintenanceTask):
-    """`run` is the background task."""
+    """Deletes the copies of removed records in the background task `run`."""
 
-    def __init__(self, parts: BrokerComponents) -> None:
-        super().__init__(parts)
+    disks: Disks
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
         self.renew_journal: Callable[[bool], Awaitable[bool]] | None = None
         """`GroupCommit.renew_files`, if the broker has an append journal."""
         self._is_urgent = False
@@ -52,7 +56,7 @@ class Leftovers(MaintenanceTask):
     async def run(self) -> None:
         while True:
             await self._wait(CHECK_INTERVAL_S)
-            now_ms = self._parts.clock.monotonic_ms()
+            now_ms = self.clock.monotonic_ms()
             before_ms = now_ms - self._settings.log_retention_check_interval_ms
             is_urgent = self._is_urgent
             self._is_urgent = False
@@ -61,7 +65,7 @@ class Leftovers(MaintenanceTask):
                 self._renewed_ms = now_ms
             if self._swept_ms <= before_ms:
                 self._swept_ms = now_ms
-                local = await pacing.finish(pacing.collect(self._local_partitions()))
+                local = await pacing.finish(pacing.collect(self.logs))
                 async for _, partition in pacing.paced(local):
                     if segments := partition.log.segments:
                         await self._remove_cuts(partition, segments[0].base_offset)
@@ -73,7 +77,7 @@ class Leftovers(MaintenanceTask):
         remove = functools.partial(distrust.remove_cuts, found.disk, found.path, below)
         try:
             with partition.busy():
-                has_later = await self._parts.disks.call(remove, WorkQueue.LOGS)
+                has_later = await self.disks.call(remove, WorkQueue.LOGS)
         except OSError as error:
             log.warning("%s: files *%s cannot be deleted: %s", partition.name, distrust.CUT, error)
         else:  # only opening a log makes cut files

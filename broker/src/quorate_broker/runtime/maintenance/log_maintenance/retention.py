@@ -20,16 +20,18 @@ import dataclasses
 import logging
 import uuid
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.maintenance.log_maintenance.task import (
     CHECK_INTERVAL_S,
     MaintenanceTask,
 )
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas import retention_hold
 from quorate_broker.runtime.replicas.disk_space import DROP_OLDEST, DiskSpaceMonitor
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
 from quorate_broker.runtime.settings.component_settings import topic_log, topic_retention
 from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import MAX_CLOCK_SKEW_MS
@@ -50,28 +52,32 @@ partition. The active segments then take at most an eighth of the disk."""
 MIN_SEGMENT_BYTES = 64 << 10
 
 
+@dataclass(eq=False, kw_only=True)
 class LogRetention(MaintenanceTask):
     """Applies retention to the logs of a broker in the background task `run`."""
 
-    def __init__(self, parts: BrokerComponents, disk_space: DiskSpaceMonitor) -> None:
-        super().__init__(parts)
-        self._disk_space = disk_space
+    controller: Controller
+    replica_manager: ReplicaManager
+    disk_space: DiskSpaceMonitor
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
         self._budget = LogRateLimit(2, 60_000)
         self._configs: dict[uuid.UUID, Mapping[str, str]] = {}
         self._segments: dict[Partition, int] = {}
         self._most_segment_bytes = NO_LIMIT
-        self._due_ms = self._parts.clock.monotonic_ms() + FIRST_RETENTION_MS
+        self._due_ms = self.clock.monotonic_ms() + FIRST_RETENTION_MS
         """The time of the next check of all logs."""
 
     def apply_settings(self) -> None:
         """After a change of settings, check the size and age limits of all logs now."""
-        self._due_ms = self._parts.clock.monotonic_ms()
+        self._due_ms = self.clock.monotonic_ms()
         self._configs.clear()
         self.wake()
 
     async def run(self) -> None:
         while True:
-            now_ms = self._parts.clock.monotonic_ms()
+            now_ms = self.clock.monotonic_ms()
             interval_ms = self._settings.log_retention_check_interval_ms
             due_ms = min(self._due_ms, now_ms + interval_ms)  # the interval may have shrunk
             check_all = now_ms >= due_ms
@@ -92,7 +98,7 @@ class LogRetention(MaintenanceTask):
         return pacing.at_once(self._apply_in_steps(check_all))
 
     def _apply_in_steps(self, check_all: bool) -> pacing.Steps[dict[Partition, int]]:
-        controller = self._parts.controller
+        controller = self.controller
         configs = self._configs
         self._configs = {topic.id: topic.config for topic in controller.image.topics.values()}
         grown: dict[Partition, int] = {}
@@ -100,7 +106,7 @@ class LogRetention(MaintenanceTask):
         most_before = self._most_segment_bytes
         self._most_segment_bytes = self._limit_segments()
         is_new_limit = self._most_segment_bytes != most_before
-        for listed, partition in self._local_partitions():
+        for listed, partition in self.logs:
             if (topic := controller.image.topics_by_id.get(listed.id)) is None:  # after a pause
                 continue
             is_new = partition not in self._segments
@@ -123,11 +129,11 @@ class LogRetention(MaintenanceTask):
 
         Returns `NO_LIMIT` if no limit applies.
         """
-        total_bytes = self._disk_space.total_bytes
+        total_bytes = self.disk_space.total_bytes
         drops_oldest = self._settings.storage_full_policy == DROP_OLDEST
         if not (drops_oldest or self._settings.object_store_url) or not total_bytes:
             return NO_LIMIT
-        count = SEGMENTS_PER_PARTITION * self._parts.replica_manager.scheduler.replica_count
+        count = SEGMENTS_PER_PARTITION * self.replica_manager.scheduler.replica_count
         return max(MIN_SEGMENT_BYTES, total_bytes // max(SEGMENTS_PER_DISK, count))
 
     def limit_segment(self, partition: Partition) -> None:
@@ -136,7 +142,7 @@ class LogRetention(MaintenanceTask):
             return
         most = self._limit_segments()
         found = partition.log
-        is_internal = self._parts.replica_manager.is_internal(partition)
+        is_internal = self.replica_manager.is_internal(partition)
         if not is_internal and most != NO_LIMIT and found.settings.segment_bytes > most:
             partition.configure_log(dataclasses.replace(found.settings, segment_bytes=most))
 
@@ -157,16 +163,16 @@ class LogRetention(MaintenanceTask):
             partition.roll()
 
     def _waits_for_backup(self, partition: Partition) -> bool:
-        return self._is_pinned(partition) and not self._disk_space.is_scarce
+        return self.logs.is_pinned(partition) and not self.disk_space.is_scarce
 
     def _is_held(self, partition: Partition, now_ms: int) -> bool:
         """Whether the topic was restored recently."""
-        spec = self._parts.replica_manager.spec_of(partition)
-        topic = self._parts.controller.image.topics_by_id.get(spec.topic_id) if spec else None
+        spec = self.replica_manager.spec_of(partition)
+        topic = self.controller.image.topics_by_id.get(spec.topic_id) if spec else None
         if topic is None or now_ms >= retention_hold.held_until_ms(topic, self._settings):
             return False
-        is_in_way = self._settings.restore_retention_hold_strict and self._disk_space.is_scarce
-        if is_in_way and self._budget.take(self._parts.clock.monotonic_ms()):
+        is_in_way = self._settings.restore_retention_hold_strict and self.disk_space.is_scarce
+        if is_in_way and self._budget.take(self.clock.monotonic_ms()):
             log.warning(
                 "Disk space is short, but retention deletes nothing in the restored topic %s yet. "
                 "To let it free space, set restore.retention.hold.strict=false",
@@ -175,7 +181,7 @@ class LogRetention(MaintenanceTask):
         return True
 
     def _report_wrong_clock(self) -> None:
-        clock = self._parts.clock
+        clock = self.clock
         times_ms = (
             clock.own.wall_ms(),
             clock.wall_ms(),
@@ -193,7 +199,7 @@ class LogRetention(MaintenanceTask):
     def check(self, config: TopicConfig, partition: Partition, by_age: bool) -> int | None:
         """Move the log start as far as retention allows. Returns the new start, or None."""
         limits = topic_retention(config)
-        now_ms = self._parts.clock.expiry_ms()
+        now_ms = self.clock.expiry_ms()
         if not limits.deletes or not self._may_delete(partition, now_ms):
             return None
         found = partition.log
@@ -212,7 +218,7 @@ class LogRetention(MaintenanceTask):
 
     async def _expire_overdue_records(self) -> None:
         """Move log starts into the segments that have expired only in part. A thread searches."""
-        async for topic, partition in pacing.Pacer().each(self._local_partitions()):
+        async for topic, partition in pacing.Pacer().each(self.logs):
             if (earliest_ms := self._find_overdue_limit(topic.id, partition)) is None:
                 continue
             with contextlib.suppress(KafkaError):  # the replica has stopped or failed
@@ -223,12 +229,12 @@ class LogRetention(MaintenanceTask):
 
     def _find_overdue_limit(self, topic_id: uuid.UUID, partition: Partition) -> int | None:
         """Return the oldest timestamp to keep, if the partition may have overdue records."""
-        topic = self._parts.controller.image.topics_by_id.get(topic_id)
+        topic = self.controller.image.topics_by_id.get(topic_id)
         if topic is None or partition.is_stopped or not partition.is_leader:
             return None
         limits = topic_retention(topic.effective_config(self._settings))
         found = partition.log
-        now_ms = self._parts.clock.expiry_ms()
+        now_ms = self.clock.expiry_ms()
         start = found.planned_remote.start_offset
         earliest_ms = now_ms - limits.ms
         is_overdue = (

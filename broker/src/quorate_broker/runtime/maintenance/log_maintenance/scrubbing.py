@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from dataclasses import dataclass
+from random import Random
 
 from quorate_broker.core.log.recovery.scrub import Damage, Scrub, find_damaged_files
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import CorruptReplica
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.maintenance.log_maintenance.task import MaintenanceTask, take_offline
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
 from quorate_broker.shared import pacing
@@ -26,12 +28,16 @@ MIN_WHOLE_INTERVAL_MS = 30_000
 written page, which takes this long, a read would only find it in the page cache."""
 
 
+@dataclass(eq=False, kw_only=True)
 class LogScrubbing(MaintenanceTask):
     """Verifies the logs of a broker in the background task `run`."""
 
-    def __init__(self, parts: BrokerComponents, disks: Disks) -> None:
-        super().__init__(parts)
-        self._disks = disks
+    random: Random
+    controller: Controller
+    disks: Disks
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
         self._whole_due_ms: dict[Partition, int] = {}
 
     async def run(self) -> None:
@@ -49,15 +55,15 @@ class LogScrubbing(MaintenanceTask):
             await self._wait(min(CHECK_INTERVAL_S, interval_ms / 1000))
             if self._settings.log_scrub_interval_ms != interval_ms:
                 continue
-            now_ms = self._parts.clock.monotonic_ms()
-            draw = self._parts.random.randrange
+            now_ms = self.clock.monotonic_ms()
+            draw = self.random.randrange
             first_ms = now_ms + max(MIN_WHOLE_INTERVAL_MS, interval_ms // 2)
-            metadata_due_ms = due.get(self._parts.controller.partition, first_ms)
+            metadata_due_ms = due.get(self.controller.partition, first_ms)
             due = {
                 partition: due[partition] if partition in due else now_ms + draw(interval_ms)
-                async for _, partition in pacing.paced(self._local_partitions())
+                async for _, partition in pacing.paced(self.logs)
             }
-            metadata = self._parts.controller.partition
+            metadata = self.controller.partition
             due[metadata] = metadata_due_ms
             not_before_ms = now_ms + MIN_WHOLE_INTERVAL_MS
             self._whole_due_ms = {one: self._whole_due_ms.get(one, not_before_ms) for one in due}
@@ -67,7 +73,7 @@ class LogScrubbing(MaintenanceTask):
                 await self.scrub(first, is_whole=is_whole)
                 if is_whole:
                     del self._whole_due_ms[first]
-                due[first] = self._parts.clock.monotonic_ms() + interval_ms
+                due[first] = self.clock.monotonic_ms() + interval_ms
 
     async def scrub(self, partition: Partition, *, is_whole: bool = False) -> None:
         """Read and verify the inactive segments of one log, and with `is_whole` its other files."""
@@ -79,7 +85,7 @@ class LogScrubbing(MaintenanceTask):
             before = round_.bytes_read
             try:
                 with partition.busy():
-                    damage = await self._disks.call(lambda: round_.step(STEP_BYTES), WorkQueue.SLOW)
+                    damage = await self.disks.call(lambda: round_.step(STEP_BYTES), WorkQueue.SLOW)
             except OSError as error:
                 if not partition.is_stopped:
                     take_offline(partition, error)
@@ -95,7 +101,7 @@ class LogScrubbing(MaintenanceTask):
         found = partition.log
         has_snapshot = found.state is not None
         try:
-            damaged = await self._disks.call(
+            damaged = await self.disks.call(
                 lambda: find_damaged_files(found.disk, found.path, has_snapshot), WorkQueue.SLOW
             )
         except OSError as error:

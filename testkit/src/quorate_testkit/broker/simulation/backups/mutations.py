@@ -13,7 +13,7 @@ from quorate_broker.features.backups.service.run import BackupRun
 from quorate_broker.features.backups.store import catalog, leases, reading
 from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
-from quorate_broker.runtime.maintenance.log_maintenance.task import MaintenanceTask
+from quorate_broker.runtime.maintenance.log_maintenance.task import LocalLogs
 from quorate_broker.shared.config import dynamic_config
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ def the_log_start_is_read_at_the_mark(patch: Patch) -> None:
 
 
 def compaction_continues(patch: Patch) -> None:
-    patch.setattr(MaintenanceTask, "_is_pinned", lambda *_: False)
+    patch.setattr(LocalLogs, "is_pinned", lambda *_: False)
 
 
 def new_partitions_are_ignored(patch: Patch) -> None:

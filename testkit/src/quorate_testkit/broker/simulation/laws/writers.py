@@ -201,7 +201,7 @@ async def _build_proxy(node: Node) -> ASGIApp:
     assert node.parts is not None
     stack = contextlib.AsyncExitStack()
     await node.features.proxy.open_ports(
-        Ports(stack, asyncio.TaskGroup(), node.parts, node.context, node._security)
+        Ports(stack, asyncio.TaskGroup(), node.parts.controller, node.context, node._security)
     )
     return apps[0]
 
