@@ -111,6 +111,7 @@ class Broker:
         self._topics: dict[uuid.UUID, tuple[str, int]] = {}
         """The name and partition count of each topic in the metadata that was applied last."""
         self.data_path: DataPath | None = None
+        self._group_commit: GroupCommit | None = None
         self.features = features
         manager = replicas.manager
         leaders = replicas.leaders
@@ -155,40 +156,21 @@ class Broker:
         self.users = Users(self.context, source)
         self.recovery = Recovery(resources, replicas, parts, self.context.transactions.fencing)
         self.replica_reconciler = self._build_replica_reconciler()
-        self._dns = DnsReadiness(
-            controller.image, peers, clock, environment.resolves, self._view.has_java_clients
-        )
-        self._membership_reconciler = MembershipReconciler(
-            controller=controller,
-            replica_manager=manager,
-            peers=peers,
-            clock=clock,
-            report=replicas.events.replicas_changed,
-        )
-        self._peer_addresses = PeerAddresses(peers, resources.cluster_memory.known.seeds)
-        ranking = Ranking(controller.image, leaders, peers.alive, self._dns.is_resolvable)
-        self._hand_over = HandOver(peers.me.node_id, manager, ranking, clock)
-        rpc = resources.settings.rpc_advertised
-        refresh = self._view.refresh_soon
-        address = rpc.host, rpc.port
-        self._leader_balancer = LeaderBalancer(manager, ranking, peers, clock, dynamic_config)
-        flanking = self.flanking_nodes
-        reports = resources.progress_reports
-        self._gossip = GossipService(
-            manager, peers, leaders, clock, flanking, refresh, parts.conditions, address, reports
-        )
+        self._build_membership()
         self._ticker = Ticker(
             resources=resources,
             replicas=replicas,
             parts=parts,
             context=self.context,
             reconciler=self.replica_reconciler,
-            flanking_nodes=flanking,
+            flanking_nodes=self.flanking_nodes,
             gossip=self._gossip,
         )
         self.config_publisher = self._build_config_publisher()
         self._share_reminders = self._build_share_reminders()
-        self._log_maintenance = maintenance.make_log_maintenance(parts, disk_space)
+        self._log_maintenance = maintenance.make_log_maintenance(
+            parts, disk_space, self._renew_journal
+        )
         self._deleted_topics = maintenance.make_deleted_topic_files(
             parts, disk_space, datadir, self.replica_reconciler.kept
         )
@@ -196,6 +178,42 @@ class Broker:
             parts, self.context.groups, self._log_maintenance.retention, self._deleted_topics
         )
         disk_usage.handle(parts.calls, parts.settings.data_dir)
+
+    def _build_membership(self) -> None:
+        """Build the parts that follow the other brokers, and move members and leaderships."""
+        resources = self._resources
+        parts = self.parts
+        controller = parts.controller
+        manager = parts.replica_manager
+        leaders = parts.leaders
+        peers = parts.peers
+        clock = parts.clock
+        self._dns = DnsReadiness(
+            controller.image,
+            peers,
+            clock,
+            resources.environment.resolves,
+            self._view.has_java_clients,
+        )
+        self._membership_reconciler = MembershipReconciler(
+            controller=controller,
+            replica_manager=manager,
+            peers=peers,
+            clock=clock,
+            report=self._replicas.events.replicas_changed,
+        )
+        self._peer_addresses = PeerAddresses(peers, resources.cluster_memory.known.seeds)
+        ranking = Ranking(controller.image, leaders, peers.alive, self._dns.is_resolvable)
+        self._hand_over = HandOver(peers.me.node_id, manager, ranking, clock)
+        rpc = resources.settings.rpc_advertised
+        refresh = self._view.refresh_soon
+        address = rpc.host, rpc.port
+        self._leader_balancer = LeaderBalancer(manager, ranking, peers, clock, parts.dynamic_config)
+        flanking = self.flanking_nodes
+        reports = resources.progress_reports
+        self._gossip = GossipService(
+            manager, peers, leaders, clock, flanking, refresh, parts.conditions, address, reports
+        )
 
     def _build_config_publisher(self) -> ConfigPublisher:
         parts = self.parts
@@ -276,14 +294,13 @@ class Broker:
     def start_data_path(self, extension: Extension) -> DataPath:
         """Start the native data path (the Rust extension)."""
         resources = self._resources
-        group_commit = GroupCommit(
+        self._group_commit = group_commit = GroupCommit(
             resources.append_journal,
             resources.datadir,
             resources.disks,
             resources.environment.random,
             self.parts.settings.log_direct_io_enable,
         )
-        self._log_maintenance.leftovers.renew_journal = group_commit.renew_files
         storage = Storage(self.disk_space, resources.ballast, resources.timer, group_commit)
         parts = self.parts
         assert isinstance(parts.peers, Mesh), "the native data path needs real sockets"
@@ -302,6 +319,9 @@ class Broker:
         )
         self._replicas.manager.start_lending(self.data_path)
         return self.data_path
+
+    async def _renew_journal(self, is_urgent: bool) -> bool:
+        return self._group_commit is not None and await self._group_commit.renew_files(is_urgent)
 
     def background_tasks(self) -> Tasks:
         """Return the broker's background tasks, keyed by task name."""

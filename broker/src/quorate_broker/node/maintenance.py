@@ -13,6 +13,7 @@ from quorate_broker.runtime.coordinators.groups import GroupCoordinators
 from quorate_broker.runtime.maintenance.deleted_topics import DeletedTopicFiles, Folder
 from quorate_broker.runtime.maintenance.dropped_records import RecordDropper
 from quorate_broker.runtime.maintenance.log_maintenance import LogMaintenance
+from quorate_broker.runtime.maintenance.log_maintenance.leftovers import RenewJournal
 from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.runtime.maintenance.read_offsets import ReadOffsets
 from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
@@ -20,7 +21,9 @@ from quorate_broker.runtime.maintenance.topic_usage import UsageMeter
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 
 
-def make_log_maintenance(parts: BrokerComponents, disk_space: DiskSpaceMonitor) -> LogMaintenance:
+def make_log_maintenance(
+    parts: BrokerComponents, disk_space: DiskSpaceMonitor, renew_journal: RenewJournal
+) -> LogMaintenance:
     return LogMaintenance(
         dynamic_config=parts.dynamic_config,
         clock=parts.clock,
@@ -35,6 +38,7 @@ def make_log_maintenance(parts: BrokerComponents, disk_space: DiskSpaceMonitor) 
         memory=parts.memory,
         conditions=parts.conditions,
         report=parts.compaction,
+        renew_journal=renew_journal,
     )
 
 

@@ -276,10 +276,10 @@ class NodeContext:
         return self._parts.leaders.get(group_name(topic_id, index))
 
     async def controller(self, command: commands.Command[R]) -> R:
-        return await self._parts.controller.command(command, self._parts.peers)
+        return await self._parts.controller.command(command)
 
     async def new_producer_id(self) -> int:
-        return await self._parts.controller.new_producer_id(self._parts.peers)
+        return await self._parts.controller.new_producer_id()
 
     async def transfer_leadership(self, topic_id: uuid.UUID, index: int, target: int) -> None:
         leader_id = self.leader(topic_id, index).leader_id

@@ -9,9 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
-
-import msgspec
+from typing import TYPE_CHECKING
 
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.genesis import Genesis, Wait
@@ -28,7 +26,7 @@ from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.replicas.disk_space import DiskSpaceMonitor
 from quorate_broker.runtime.resources import BrokerResources
-from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
+from quorate_broker.shared.errors import still_starting
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -39,8 +37,6 @@ Answer = bytes | Awaitable[bytes]
 """The body of a response to another broker. A handler that never waits returns it directly."""
 Requests = dict[str, Callable[[bytes], Answer]]
 Tasks = dict[str, Coroutine[None, None, None]]
-Request = TypeVar("Request")
-Response = TypeVar("Response")
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,23 +52,6 @@ class JoinedBroker:
     dns: DnsReadiness
     flanking_nodes: FlankingNodes
     timeline: Timeline
-
-
-def refusing_bad_values(
-    handler: Callable[[Request], Awaitable[Response]],
-) -> Callable[[Request], Awaitable[Response]]:
-    """Wrap the handler of a call, so that its ValueError reaches the caller as INVALID_REQUEST.
-
-    A request of the right type can still have a bad value, such as a topic ID that is no UUID.
-    """
-
-    async def serve(request: Request) -> Response:
-        try:
-            return await handler(request)
-        except (ValueError, msgspec.MsgspecError) as error:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
-
-    return serve
 
 
 class Feature:

@@ -70,7 +70,7 @@ class Running:
     async def set(self, value: str) -> None:
         """Through the metadata, as the Admin API and Kafka's clients do."""
         change = commands.ChangeSettings(put={self.name: value})
-        reply = await self.parts.controller.command(change, self.parts.peers)
+        reply = await self.parts.controller.command(change)
         assert isinstance(reply, commands.SettingsResult)
         assert not reply.problems
         wanted = config.SETTINGS[self.name].parse(value)
@@ -210,7 +210,7 @@ def of_retention(value: str) -> Callable[[Running], Awaitable[None]]:
         assert partition.state.start_offset == 0
         if one.name in ("log.retention.check.interval.ms", "restore.retention.hold.ms"):
             other = commands.ChangeSettings(put={"log.retention.bytes": "1000"})
-            await one.parts.controller.command(other, one.parts.peers)
+            await one.parts.controller.command(other)
         await one.set(value)
         await one.single.until(lambda: partition.state.start_offset > 0)
 
@@ -640,7 +640,7 @@ def test_a_broker_starts_with_the_last_cluster_settings_and_not_with_its_file() 
             await single.until(lambda: single.node.dynamic_config.cluster.version > 0)
             one = Running(single, "raft.election.timeout.ms")
             change = commands.ChangeSettings(put={one.name: "500"})
-            await one.parts.controller.command(change, one.parts.peers)
+            await one.parts.controller.command(change)
             await single.until(lambda: one.parts.leaders.standings[1].restart)
             assert one.parts.settings.raft_election_timeout_ms == 400
             assert config_cache.read(disk, DATA, one.parts.peers.cluster_id).version == 2
@@ -671,7 +671,7 @@ def test_a_restart_is_requested_only_after_the_new_setting_is_on_the_disk() -> N
             cluster_id = one.parts.peers.cluster_id
             one.parts.leaders.standings = Watched()
             change = commands.ChangeSettings(put={one.name: "500"})
-            await one.parts.controller.command(change, one.parts.peers)
+            await one.parts.controller.command(change)
             await single.until(lambda: any(standing.restart for standing, _ in kept))
 
     cluster_id = ""

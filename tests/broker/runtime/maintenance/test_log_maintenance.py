@@ -42,7 +42,9 @@ def run(
     async def main() -> None:
         chosen = ("log.preallocate.bytes=0", "log.cleaner.enable=false", *overrides)
         async with running_node(disk, *chosen) as single:
-            keeping = make_log_maintenance(single.parts, single.disk_space)
+            keeping = make_log_maintenance(
+                single.parts, single.disk_space, lambda _: asyncio.sleep(0, False)
+            )
             await test(single, keeping)
 
     virtual_time.run(main())

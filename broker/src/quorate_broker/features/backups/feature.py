@@ -15,12 +15,7 @@ from quorate_broker.features.backups.service import messages
 from quorate_broker.features.backups.service.last_backup import LastBackup
 from quorate_broker.features.backups.shapes import RetentionHold, no_restore
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import (
-    Feature,
-    JoinedBroker,
-    Tasks,
-    refusing_bad_values,
-)
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -92,7 +87,7 @@ class BackupFeature(Feature):
 
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
-        broker.parts.calls.handle(messages.REQUESTS, refusing_bad_values(self._serve))
+        broker.parts.calls.handle(messages.REQUESTS, self._serve)
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.backups import routes, store_routes
@@ -152,7 +147,6 @@ class BackupFeature(Feature):
         topics = TopicRestores(
             dynamic_config=parts.dynamic_config,
             clock=parts.clock,
-            peers=parts.peers,
             controller=parts.controller,
             leaders=parts.leaders,
             tiering=parts.store,

@@ -16,12 +16,7 @@ from quorate_broker.features.consumer_lag.record_sizes import RECORD_SIZES, Reco
 from quorate_broker.features.consumer_lag.unread_records import UNREAD_RECORDS, UnreadLookup
 from quorate_broker.interfaces.admin.view import GroupExplanation
 from quorate_broker.runtime.coordinators.share_retention import Forecast
-from quorate_broker.runtime.feature import (
-    Feature,
-    JoinedBroker,
-    Tasks,
-    refusing_bad_values,
-)
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -76,8 +71,8 @@ class ConsumerLagFeature(Feature):
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
         calls = broker.parts.calls
-        calls.handle(UNREAD_RECORDS, refusing_bad_values(self.unread.serve))
-        calls.handle(RECORD_SIZES, refusing_bad_values(self.explainer.record_sizes.serve))
+        calls.handle(UNREAD_RECORDS, self.unread.serve)
+        calls.handle(RECORD_SIZES, self.explainer.record_sizes.serve)
         calls.handle(SHARE_JOBS, self._queue_states.serve)
         calls.handle(EXPLAIN_GROUP, self.explainer.serve)
 

@@ -9,12 +9,7 @@ from quorate_broker.features.dashboard import history
 from quorate_broker.features.dashboard.questions import QUESTIONS, Question
 from quorate_broker.features.dashboard.shown import ShownFeatures
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import (
-    Feature,
-    JoinedBroker,
-    Tasks,
-    refusing_bad_values,
-)
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
 from quorate_broker.runtime.resources import BrokerResources
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -73,8 +68,8 @@ class DashboardFeature(Feature):
         return {"dashboard history": recorder.run()}
 
     def prepare(self, resources: BrokerResources) -> None:
-        resources.calls.handle(QUESTIONS, refusing_bad_values(self._serve))
-        resources.calls.handle(history.REQUESTS, refusing_bad_values(self._history.serve))
+        resources.calls.handle(QUESTIONS, self._serve)
+        resources.calls.handle(history.REQUESTS, self._history.serve)
 
     async def close(self) -> None:
         if self._survey is not None:

@@ -12,12 +12,7 @@ from quorate_broker.features.mirroring.rules.shapes import MirrorStatus
 from quorate_broker.features.mirroring.service import messages
 from quorate_broker.features.registry.feature import RegistryFeature
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import (
-    Feature,
-    JoinedBroker,
-    Tasks,
-    refusing_bad_values,
-)
+from quorate_broker.runtime.feature import Feature, JoinedBroker, Tasks
 from quorate_broker.shared import lazy_imports
 
 if TYPE_CHECKING:
@@ -43,7 +38,7 @@ class MirrorFeature(Feature):
 
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
-        broker.parts.calls.handle(messages.REQUESTS, refusing_bad_values(self._serve))
+        broker.parts.calls.handle(messages.REQUESTS, self._serve)
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.mirroring import routes

@@ -11,7 +11,7 @@ from quorate_broker.features.proxy.consumers.forwarded import FORWARD, Forwarded
 from quorate_broker.features.proxy.produce.refusals import Refusals
 from quorate_broker.features.registry.feature import RegistryFeature
 from quorate_broker.runtime.admin_view import NodeView
-from quorate_broker.runtime.feature import Feature, JoinedBroker, refusing_bad_values
+from quorate_broker.runtime.feature import Feature, JoinedBroker
 from quorate_broker.runtime.http_ports import HttpPorts
 from quorate_broker.runtime.membership.proxy_addresses import connected_brokers
 from quorate_broker.runtime.refusals import Finding
@@ -40,7 +40,7 @@ class ProxyFeature(Feature):
 
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
-        broker.parts.calls.handle(FORWARD, refusing_bad_values(self._serve))
+        broker.parts.calls.handle(FORWARD, self._serve)
 
     def metrics(self) -> Iterable[Metric]:
         return self._refusals.metrics() if self._refusals else ()
@@ -97,7 +97,7 @@ class ProxyFeature(Feature):
             dynamic_config=parts.dynamic_config,
             clock=parts.clock,
             calls=parts.calls,
-            list_brokers=functools.partial(connected_brokers, parts),
+            list_brokers=functools.partial(connected_brokers, parts.controller.image, parts.peers),
             flanking_nodes=self.broker.flanking_nodes,
             reading=reading,
         )

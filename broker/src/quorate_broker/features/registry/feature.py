@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from quorate_broker.features.registry import log_calls
 from quorate_broker.features.registry.entry import Loader
-from quorate_broker.runtime.feature import Feature, JoinedBroker, refusing_bad_values
+from quorate_broker.runtime.feature import Feature, JoinedBroker
 from quorate_broker.runtime.http_ports import HttpPorts
 from quorate_broker.shared import lazy_imports
 
@@ -37,7 +37,7 @@ class RegistryFeature(Feature):
 
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
-        broker.parts.calls.handle(log_calls.REQUESTS, refusing_bad_values(self._serve))
+        broker.parts.calls.handle(log_calls.REQUESTS, self._serve)
 
     async def _serve(self, request: log_calls.Request) -> object:
         return await self.leader.serve(request)

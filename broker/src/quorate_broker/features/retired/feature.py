@@ -10,7 +10,7 @@ from quorate_broker.core.security.principal import Client, Operation, ResourceTy
 from quorate_broker.features.retired import shapes
 from quorate_broker.interfaces.net.peers.calls import Method
 from quorate_broker.interfaces.net.peers.peers import NoResponse
-from quorate_broker.runtime.feature import Feature, JoinedBroker, refusing_bad_values
+from quorate_broker.runtime.feature import Feature, JoinedBroker
 from quorate_broker.shared import lazy_imports
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -27,7 +27,7 @@ class RetiredFeature(Feature):
 
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
-        broker.parts.calls.handle(shapes.REQUESTS, refusing_bad_values(self._serve))
+        broker.parts.calls.handle(shapes.REQUESTS, self._serve)
 
     def routes(self) -> list[Endpoint]:
         from quorate_broker.features.retired import routes

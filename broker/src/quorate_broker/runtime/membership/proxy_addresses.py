@@ -6,7 +6,6 @@ Read next: `proxy.consumers.forwarding`, which uses them.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
@@ -34,7 +33,7 @@ class ProxyAddresses:
     async def of_brokers(self) -> dict[int, str]:
         """Return the addresses of the connected brokers, except for those that are still starting.
         The address is empty without an answer."""
-        asked = [self._peers.me.node_id, *list_connected(self._image, self._peers)]
+        asked = [self._peers.me.node_id, *connected_brokers(self._image, self._peers)]
         responses = await self._calls.ask_all(asked, PROXY_ADDRESS, None)
         silent = [one for one, error in responses.failed.items() if not is_starting(error)]
         return responses.received | dict.fromkeys(silent, "")
@@ -52,7 +51,7 @@ def _find_own(settings: config.Settings) -> str:
     return str(config.Address(host, settings.proxy_port))
 
 
-def list_connected(image: Image, peers: Peers) -> list[int]:
+def connected_brokers(image: Image, peers: Peers) -> list[int]:
     others = image.brokers.keys() - {peers.me.node_id}
     return [node_id for node_id in sorted(others) if peers.incarnation(node_id) is not None]
 
@@ -69,10 +68,3 @@ def of_flanking(nodes: Iterable[FlankingNode], settings: config.Settings) -> dic
         is_pod = domain and own_name == settings.pod_name and host and host == node.pod
         found[node.node_id] = f"{host}.{domain}:{port}" if is_pod else node.proxy
     return found
-
-
-NO_CONSUMERS = (ErrorCode.NOT_CONTROLLER,)
-
-
-def connected_brokers(parts: Any) -> list[int]:
-    return list_connected(parts.controller.image, parts.peers)

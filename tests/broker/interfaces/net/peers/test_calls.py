@@ -96,10 +96,11 @@ async def test_a_request_of_another_type_is_refused():
     assert refused.value.code is ErrorCode.INVALID_REQUEST
 
 
-async def test_a_value_that_the_handler_cannot_parse_is_an_invalid_request():
-    (local, remote), _ = connect(2)
+@pytest.mark.parametrize("node_id", [0, 1])
+async def test_a_value_that_the_handler_cannot_parse_is_an_invalid_request(node_id):
+    brokers, _ = connect(2)
     parse = Method[str, int]("parse")
-    remote.handle(parse, int)
-    with pytest.raises(KafkaError, match="'parse' is invalid") as refused:
-        await local.ask(1, parse, "text")
+    brokers[node_id].handle(parse, int)
+    with pytest.raises(KafkaError, match="'text'") as refused:
+        await brokers[0].ask(node_id, parse, "text")
     assert refused.value.code is ErrorCode.INVALID_REQUEST

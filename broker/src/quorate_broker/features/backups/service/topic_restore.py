@@ -29,7 +29,6 @@ from quorate_broker.features.backups.service.sender import Sender
 from quorate_broker.features.backups.shapes import TopicRestore
 from quorate_broker.features.backups.store import reading
 from quorate_broker.interfaces.admin.shapes import format_time
-from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.coordinators.fencing import Fencing
 from quorate_broker.runtime.feature_ports import Store
 from quorate_broker.runtime.metadata.controller import Controller
@@ -52,7 +51,6 @@ class TopicRestores:
 
     dynamic_config: DynamicConfig
     clock: ClusterClock
-    peers: Peers
     controller: Controller
     leaders: Leaders
     tiering: Store

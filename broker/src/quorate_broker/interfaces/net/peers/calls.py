@@ -93,8 +93,11 @@ class _Served:
     handler: Callable[[Any, memoryview], Any]
 
     async def run(self, request: Any, bulk: memoryview) -> Any:
-        response = self.handler(request, bulk)
-        return await response if inspect.isawaitable(response) else response
+        try:
+            response = self.handler(request, bulk)
+            return await response if inspect.isawaitable(response) else response
+        except (msgspec.MsgspecError, ValueError) as error:  # such as a topic ID that is no UUID
+            raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
 
 
 class Calls:
@@ -116,7 +119,8 @@ class Calls:
         method: Method[Request, Response],
         handler: Callable[[Request], Response | Awaitable[Response]],
     ) -> None:
-        """Serve `method` from now on. A KafkaError of the handler is raised at the caller."""
+        """Serve `method` from now on. A KafkaError of the handler is raised at the caller, and a
+        ValueError arrives there as INVALID_REQUEST."""
         self.handle_with_bulk(method, lambda request, _: handler(request))
 
     def handle_with_bulk(
@@ -179,11 +183,10 @@ class Calls:
         served = self._find(name)
         try:
             request = served.method.request.decode(body)
-            response = await served.run(request, bulk)
-        except (msgspec.MsgspecError, ValueError) as error:  # an invalid UUID raises ValueError
-            text = f"the request of RPC method {name!r} is invalid: {error}"
+        except (msgspec.MsgspecError, ValueError) as error:
+            text = f"cannot decode the request of RPC method {name!r}: {error}"
             raise KafkaError(ErrorCode.INVALID_REQUEST, text) from error
-        return served.method.response.encode(response)
+        return served.method.response.encode(await served.run(request, bulk))
 
     def _find(self, name: str) -> _Served:
         if name in self._served:

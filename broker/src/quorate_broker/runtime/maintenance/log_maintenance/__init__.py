@@ -23,7 +23,7 @@ from quorate_broker.interfaces.net.peers.peers import Peers
 from quorate_broker.runtime.feature_ports import BackupHolds
 from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
 from quorate_broker.runtime.maintenance.log_maintenance.deadlines import CompactionDeadlines
-from quorate_broker.runtime.maintenance.log_maintenance.leftovers import Leftovers
+from quorate_broker.runtime.maintenance.log_maintenance.leftovers import Leftovers, RenewJournal
 from quorate_broker.runtime.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.runtime.maintenance.log_maintenance.scrubbing import LogScrubbing
 from quorate_broker.runtime.maintenance.log_maintenance.task import LocalLogs
@@ -74,6 +74,7 @@ class LogMaintenance:
     memory: MemoryBudget
     conditions: Conditions
     report: CompactionReport
+    renew_journal: RenewJournal
 
     def __post_init__(self) -> None:
         logs = LocalLogs(
@@ -88,7 +89,11 @@ class LogMaintenance:
             disk_space=self.disk_space,
         )
         self.leftovers = Leftovers(
-            dynamic_config=self.dynamic_config, clock=self.clock, logs=logs, disks=self.disks
+            dynamic_config=self.dynamic_config,
+            clock=self.clock,
+            logs=logs,
+            disks=self.disks,
+            renew_journal=self.renew_journal,
         )
         self.compaction = LogCompaction(
             dynamic_config=self.dynamic_config,

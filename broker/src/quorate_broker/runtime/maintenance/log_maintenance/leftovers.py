@@ -31,17 +31,19 @@ from quorate_broker.shared.config.setting import MAX_INT64
 
 log = logging.getLogger("quorate_broker.node.maintenance.log_maintenance.leftovers")
 
+RenewJournal = Callable[[bool], Awaitable[bool]]
+"""See `GroupCommit.renew_files`. Without an append journal, it returns False."""
+
 
 @dataclass(eq=False, kw_only=True)
 class Leftovers(MaintenanceTask):
     """Deletes the copies of removed records in the background task `run`."""
 
     disks: Disks
+    renew_journal: RenewJournal
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self.renew_journal: Callable[[bool], Awaitable[bool]] | None = None
-        """`GroupCommit.renew_files`, if the broker has an append journal."""
         self._is_urgent = False
         self._renewed_ms = self._swept_ms = NEVER_MS
         self._swept: WeakKeyDictionary[Log, int] = WeakKeyDictionary()
@@ -61,7 +63,7 @@ class Leftovers(MaintenanceTask):
             is_urgent = self._is_urgent
             self._is_urgent = False
             is_due = is_urgent or self._renewed_ms <= before_ms
-            if is_due and self.renew_journal and await self.renew_journal(is_urgent):
+            if is_due and await self.renew_journal(is_urgent):
                 self._renewed_ms = now_ms
             if self._swept_ms <= before_ms:
                 self._swept_ms = now_ms
