@@ -3,39 +3,22 @@
 import pytest
 
 from quorate_broker.core.wire import batch
+from quorate_broker.features.backups.rules import extents
+from quorate_testkit.broker.harnesses.lying_store import ALWAYS
 from quorate_testkit.broker.simulation.administration import backup_tasks as mistakes
-from quorate_testkit.broker.simulation.administration.run import draw_backup_mistakes
+from quorate_testkit.broker.simulation.administration.administrator import Task
+from quorate_testkit.broker.simulation.administration.run import (
+    QUICK_STORE,
+    AdministrationSimulation,
+    Options,
+)
+from quorate_testkit.broker.simulation.administration.site import LARGE
 from quorate_testkit.broker.simulation.backups import mutations
 from quorate_testkit.broker.simulation.backups.checks import StoredLog
 from quorate_testkit.broker.simulation.layers import BACKUP_MISTAKES
+from quorate_testkit.scenarios import SEED, catches, play
 
 MANY = 300
-MUTATIONS = [
-    (mutations.a_404_means_no_backup, mistakes.false_404, "ignored an unreadable"),
-    (
-        mutations.only_listed_manifests_protect_objects,
-        mistakes.mislaid_manifest,
-        "has lost an object",
-    ),
-    (
-        mutations.unknown_objects_are_deleted_at_once,
-        mistakes.mislaid_manifest,
-        "has lost an object",
-    ),
-    (mutations.manifests_are_listed_once, mistakes.empty_successor, "has guessed"),
-    (mutations.leases_are_listed_once, mistakes.unlisted_lease, "ignored a restore"),
-    (mutations.a_lease_is_always_required, mistakes.full_store, "frees no space"),
-    (mutations.a_name_is_checked_only_at_the_start, mistakes.reused_name, "has other records"),
-    (mutations.purges_ignore_backups, mistakes.purge, "has other records"),
-    (mutations.uploads_are_not_verified, mistakes.damaged_backup, "is damaged"),
-    (mutations.the_owner_is_not_checked, mistakes.rotating_clone, "has changed the store"),
-    (mutations.the_store_is_assumed_to_be_shared, mistakes.unshared_backup, "only one broker sees"),
-    (mutations.the_newest_backup_always_wins, mistakes.empty_successor, "although ambiguous"),
-    (mutations.cluster_names_are_ignored, mistakes.other_namespace, "staging has"),
-    (mutations.stale_choices_are_accepted, mistakes.leftover_setting, "although stale"),
-    (mutations.retention_is_not_held, mistakes.old_backup, "restored records differ"),
-    (mutations.the_file_overrides_the_retention, mistakes.outdated_file, "restored records differ"),
-]
 
 
 @pytest.mark.parametrize("seed", range(max(len(mistakes.WHILE_RUNNING), len(mistakes.AFTERWARDS))))
@@ -56,9 +39,105 @@ def test_backups_survive_the_mistakes_of_many_seeds() -> None:
     BACKUP_MISTAKES.check(range(MANY))
 
 
+def make(mistake: Task, **prescribed: object) -> None:
+    """Makes one mistake on a broker with a full and an incremental backup."""
+    sizes = (extents, "OBJECT_BYTES", 1), (extents, "SMALL_BYTES", 0)
+    prescribed["is_full"] = False
+    options = Options(
+        (LARGE,), False, (mistake,), settings=QUICK_STORE, constants=sizes, prescribed=prescribed
+    )
+    play(AdministrationSimulation(SEED, None, options))
+
+
 @pytest.mark.full
-@pytest.mark.parametrize(("mutate", "mistake", "words"), MUTATIONS)
-def test_a_missing_rule_is_caught(mutate, mistake, words, monkeypatch: pytest.MonkeyPatch) -> None:
-    mutate(monkeypatch)
-    seeds = (seed for seed in range(100) if mistake in draw_backup_mistakes(seed).tasks)
-    assert any(words in BACKUP_MISTAKES.run(seed, None).error for seed in seeds)
+@catches({mutations.a_404_means_no_backup: "ignored an unreadable"})
+def test_an_unreadable_manifest_stops_a_deletion() -> None:
+    make(mistakes.false_404, hides_manifest=True, wrong_answers=ALWAYS)
+
+
+@pytest.mark.full
+@catches(
+    {
+        mutations.only_listed_manifests_protect_objects: "has lost an object",
+        mutations.unknown_objects_are_deleted_at_once: "has lost an object",
+    }
+)
+def test_a_backup_outlives_the_absence_of_its_manifest() -> None:
+    make(mistakes.mislaid_manifest)
+
+
+@pytest.mark.full
+@catches(
+    {
+        mutations.manifests_are_listed_once: "has guessed",
+        mutations.the_newest_backup_always_wins: "although ambiguous",
+    }
+)
+def test_a_restore_does_not_guess_between_two_clusters() -> None:
+    make(mistakes.empty_successor)
+
+
+@pytest.mark.full
+@catches({mutations.leases_are_listed_once: "ignored a restore"})
+def test_a_deletion_sees_a_lease_that_one_listing_omits() -> None:
+    make(mistakes.unlisted_lease)
+
+
+@pytest.mark.full
+@catches({mutations.a_lease_is_always_required: "frees no space"})
+def test_a_deletion_frees_space_in_a_full_store() -> None:
+    make(mistakes.full_store)
+
+
+@pytest.mark.full
+@catches({mutations.a_name_is_checked_only_at_the_start: "has other records"})
+def test_a_false_404_lets_no_backup_replace_another() -> None:
+    make(mistakes.reused_name, wrong_answers=1)
+
+
+@pytest.mark.full
+@catches({mutations.purges_ignore_backups: "has other records"})
+def test_a_purge_takes_no_record_from_a_running_backup() -> None:
+    make(mistakes.purge)
+
+
+@pytest.mark.full
+@catches({mutations.uploads_are_not_verified: "is damaged"})
+def test_a_damaged_object_is_uploaded_again() -> None:
+    make(mistakes.damaged_backup)
+
+
+@pytest.mark.full
+@catches({mutations.the_owner_is_not_checked: "has changed the store"})
+def test_a_copy_of_the_cluster_rotates_no_backup() -> None:
+    make(mistakes.rotating_clone)
+
+
+@pytest.mark.full
+@catches({mutations.the_store_is_assumed_to_be_shared: "only one broker sees"})
+def test_a_backup_needs_a_store_that_all_brokers_see() -> None:
+    make(mistakes.unshared_backup)
+
+
+@pytest.mark.full
+@catches({mutations.cluster_names_are_ignored: "staging has"})
+def test_a_cluster_restores_no_backup_of_another_name() -> None:
+    make(mistakes.other_namespace)
+
+
+@pytest.mark.full
+@catches({mutations.stale_choices_are_accepted: "although stale"})
+def test_a_leftover_setting_restores_no_stale_backup() -> None:
+    make(mistakes.leftover_setting)
+
+
+@pytest.mark.full
+@catches({mutations.retention_is_not_held: "restored records differ"})
+def test_retention_waits_after_the_restore_of_an_old_backup() -> None:
+    make(mistakes.old_backup)
+
+
+@pytest.mark.full
+@catches({mutations.the_file_overrides_the_retention: "restored records differ"})
+def test_the_retention_of_a_backup_overrides_that_of_the_file() -> None:
+    make(mistakes.outdated_file)

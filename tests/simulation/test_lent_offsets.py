@@ -2,19 +2,13 @@
 
 import pytest
 
-from quorate_testkit.broker.simulation.checkers import ViolationError
 from quorate_testkit.broker.simulation.whole import lent_offsets
+from quorate_testkit.scenarios import SEED, catches, play
 
 
+@catches(lent_offsets.MUTATIONS)
 def test_the_extension_answers_most_commits_of_a_member_that_commits_often():
-    assert lent_offsets.ScriptedCommits(0).run().seen["offset committed natively"] > 60
-
-
-@pytest.mark.parametrize("mutate", lent_offsets.MUTATIONS, ids=lambda mutate: mutate.__name__)
-def test_a_removed_rule_of_lent_offsets_is_caught(mutate, monkeypatch):
-    mutate(monkeypatch)
-    with pytest.raises(ViolationError, match=lent_offsets.MUTATIONS[mutate]):
-        lent_offsets.ScriptedCommits(0).run()
+    assert play(lent_offsets.ScriptedCommits(SEED)).seen["offset committed natively"] > 60
 
 
 @pytest.mark.parametrize("seeds", [range(1, 3), pytest.param(range(3, 9), marks=pytest.mark.full)])

@@ -1,7 +1,6 @@
 """A lasting failure of links keeps no revoked right alive, and hides no working leader."""
 
 import dataclasses
-from collections.abc import Callable
 
 import pytest
 
@@ -14,21 +13,42 @@ from quorate_testkit.broker.simulation.links.run import SECOND_US, LinksSimulati
 from quorate_testkit.broker.simulation.whole.clients import TOPIC
 from quorate_testkit.broker.simulation.whole.machine import KAFKA_PORT
 from quorate_testkit.broker.simulation.whole.options import Options
+from quorate_testkit.scenarios import SEED, catches, play
 
 SEEDS = 48
-MUTATIONS = {
-    mutations.a_broker_knows_only_its_own_links: (failures.FROM_LEADER, "right was revoked"),
-    mutations.nothing_is_relayed: (failures.BETWEEN_FOLLOWERS, "M: "),
-    mutations.no_broker_is_fenced: (failures.CHAIN, "right was revoked"),
-    mutations.heartbeats_prove_that_records_arrive: (failures.LARGE_PACKETS, "L: a partition"),
-    mutations.a_handshake_fits_a_small_packet: (failures.LARGE_PACKETS, "L: a partition"),
-}
-"""For each mutation, the failure that exposes it, and words from the error."""
 
 
-@pytest.mark.parametrize("seed", range(4), ids=lambda at: failures.ALL[at].name)
-def test_brokers_keep_the_laws_while_links_are_broken(seed: int) -> None:
-    assert LINKS.run(seed, None).error == ""
+def break_links(failure: failures.Failure) -> None:
+    """The cluster has the fewest brokers that the failure allows."""
+    simulation = LinksSimulation(SEED, failure=failure._replace(nodes=failure.nodes[:1]))
+    simulation.is_audited = True
+    play(simulation)
+
+
+@catches({mutations.a_broker_knows_only_its_own_links: "right was revoked"})
+def test_a_revoked_right_ends_on_a_broker_that_is_cut_from_the_leader() -> None:
+    break_links(failures.FROM_LEADER)
+
+
+@catches({mutations.nothing_is_relayed: "M: "}, pytest.mark.full)
+def test_a_third_broker_bridges_a_cut_between_followers() -> None:
+    break_links(failures.BETWEEN_FOLLOWERS)
+
+
+@catches({mutations.no_broker_is_fenced: "right was revoked"}, pytest.mark.full)
+def test_a_revoked_right_ends_at_the_far_end_of_a_chain() -> None:
+    break_links(failures.CHAIN)
+
+
+@catches(
+    {
+        mutations.heartbeats_prove_that_records_arrive: "L: a partition",
+        mutations.a_handshake_fits_a_small_packet: "L: a partition",
+    },
+    pytest.mark.full,
+)
+def test_partitions_take_writes_although_a_broker_loses_its_large_packets() -> None:
+    break_links(failures.LARGE_PACKETS)
 
 
 class SlowLinks(LinksSimulation):
@@ -80,18 +100,3 @@ def test_a_seed_replays_exactly() -> None:
 @pytest.mark.timeout(1_800)
 def test_many_seeds_keep_the_laws() -> None:
     LINKS.check(range(SEEDS))
-
-
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    "mutate",
-    [pytest.param(one, marks=[pytest.mark.full] * bool(at)) for at, one in enumerate(MUTATIONS)],
-    ids=lambda one: one.__name__,
-)
-def test_a_missing_rule_is_caught(
-    mutate: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    failure, words = MUTATIONS[mutate]
-    mutate(monkeypatch)
-    seeds = range(failures.ALL.index(failure), SEEDS, len(failures.ALL))
-    assert LINKS.catches(seeds, words)

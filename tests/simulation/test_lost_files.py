@@ -1,7 +1,6 @@
 """No acknowledged record is lost while one disk has it, whichever file of a broker is harmed."""
 
 import dataclasses
-from collections.abc import Callable
 
 import pytest
 
@@ -15,8 +14,8 @@ from quorate_testkit.broker.simulation.lost_files.run import (
     NOTICE_S,
     LostFilesSimulation,
     Options,
-    draw,
 )
+from quorate_testkit.scenarios import SEED, catches, play
 
 LOST_FOLDER = Options(
     brokers=3,
@@ -27,28 +26,17 @@ LOST_FOLDER = Options(
     holder_end="kill",
     victim_end="stays",
     kind="/data/groups/N",
+    topic="orders",
 )
 LOST_SEGMENT = dataclasses.replace(LOST_FOLDER, kind="/data/groups/N/N.log", segment_bytes=1 << 20)
 IDLE_WITHOUT_SEGMENT = dataclasses.replace(LOST_SEGMENT, pause_s=NOTICE_S, victim_end="kill")
 UNNOTICED = dataclasses.replace(LOST_SEGMENT, pause_s=0, victim_end="kill")
 UNNOTICED_AND_COMMITTED = dataclasses.replace(UNNOTICED, holder_end="stop")
-LOST_DIRECTORY = dataclasses.replace(LOST_FOLDER, brokers=1, kind="/data")
+LOST_DIRECTORY = dataclasses.replace(LOST_FOLDER, brokers=1, kind="/data", topic="")
 BAD_SECTOR = dataclasses.replace(UNNOTICED, harm=harms.refuse_reads, victim_end="stays")
 BAD_SNAPSHOT = dataclasses.replace(
-    UNNOTICED, harm=harms.truncate, kind="/data/groups/metadata/state"
+    UNNOTICED, harm=harms.truncate, kind="/data/groups/metadata/state", topic=""
 )
-MUTATIONS = {
-    mutations.a_reopened_log_is_founded_again: (LOST_FOLDER, "K1: "),
-    mutations.a_broker_runs_without_its_directory: (LOST_DIRECTORY, "K2: "),
-    mutations.a_failed_read_only_reopens_the_log: (BAD_SECTOR, "K3: a healthy cluster relies on"),
-    mutations.a_damaged_snapshot_leaves_the_log_without_its_layout: (BAD_SNAPSHOT, "dies of a bug"),
-    mutations.no_segment_is_watched: (IDLE_WITHOUT_SEGMENT, "K1: "),
-    mutations.committed_entries_match_any_leader: (UNNOTICED_AND_COMMITTED, "Error: K"),
-    mutations.a_long_cut_is_not_kept: (UNNOTICED, "K1: lost records are on no disk"),
-    mutations.kept_records_are_not_reported: (UNNOTICED, "K1: no finding"),
-}
-"""For each mutation, the fault that exposes it, and words from the error."""
-TRIES = 40
 
 
 def run(seed: int, options: Options) -> Outcome:
@@ -83,35 +71,51 @@ def test_a_single_broker_stops_without_its_directory(harm: harms.Harm, is_native
     assert outcome.seen["stopped by itself"]
 
 
-@pytest.mark.full
-@pytest.mark.timeout(1_800)
-@pytest.mark.parametrize(
-    ("mutate", "harm"),
-    [
-        (mutations.a_reopened_log_is_founded_again, harms.lose),
-        (mutations.a_failed_read_only_reopens_the_log, harms.refuse_reads),
-        (mutations.a_damaged_snapshot_leaves_the_log_without_its_layout, harms.truncate),
-    ],
+def play_harm(options: Options) -> None:
+    """The broker that keeps all records leads, and the lagging one has stopped cleanly."""
+    prescribed: dict[str, object] = {}
+    if options.brokers > 1:
+        prescribed |= {"first_leader": 1, "lagging_end": "stop"}
+    if options.pause_s is not None:
+        prescribed["writes_after_harm"] = False
+    play(LostFilesSimulation(SEED, None, options, prescribed))
+
+
+@catches({mutations.a_reopened_log_is_founded_again: "K1: "})
+def test_a_replica_whose_folder_is_lost_elects_no_lagging_leader() -> None:
+    play_harm(LOST_FOLDER)
+
+
+@catches({mutations.a_broker_runs_without_its_directory: "K2: "})
+def test_a_broker_stops_when_its_directory_is_lost() -> None:
+    play_harm(LOST_DIRECTORY)
+
+
+@catches({mutations.a_failed_read_only_reopens_the_log: "K3: a healthy cluster relies on"})
+def test_an_unreadable_segment_is_replaced() -> None:
+    play_harm(BAD_SECTOR)
+
+
+@catches({mutations.a_damaged_snapshot_leaves_the_log_without_its_layout: "dies of a bug"})
+def test_a_broker_starts_with_a_truncated_snapshot_of_the_metadata() -> None:
+    play_harm(BAD_SNAPSHOT)
+
+
+@catches({mutations.no_segment_is_watched: "K1: "})
+def test_an_idle_replica_notices_its_lost_segment() -> None:
+    play_harm(IDLE_WITHOUT_SEGMENT)
+
+
+@catches({mutations.committed_entries_match_any_leader: "K3: the cluster does not become healthy"})
+def test_a_follower_keeps_committed_records_that_its_leader_lacks() -> None:
+    play_harm(UNNOTICED_AND_COMMITTED)
+
+
+@catches(
+    {
+        mutations.a_long_cut_is_not_kept: "K1: lost records are on no disk",
+        mutations.kept_records_are_not_reported: "K1: no finding",
+    }
 )
-def test_the_layer_finds_a_missing_rule_without_being_told_the_file(
-    mutate: Callable[[pytest.MonkeyPatch], None], harm: harms.Harm, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The seeds with another harm are left out only to save time."""
-    mutate(monkeypatch)
-    words = MUTATIONS[mutate][1]
-    seeds = (seed for seed in range(200) if draw(seed).harm is harm)
-    assert any(words in run(seed, draw(seed)).error for seed in seeds)
-
-
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("mutate", MUTATIONS, ids=lambda mutate: mutate.__name__)
-def test_a_missing_rule_is_caught_by_a_seed_that_passes_with_the_rule(
-    mutate: Callable[[pytest.MonkeyPatch], None],
-) -> None:
-    options, words = MUTATIONS[mutate]
-    with pytest.MonkeyPatch.context() as patch:
-        mutate(patch)
-        seeds = range(TRIES)
-        caught = next((seed for seed in seeds if words in run(seed, options).error), None)
-    assert caught is not None
-    assert run(caught, options).error == ""
+def test_a_finding_leads_to_the_records_of_a_long_cut() -> None:
+    play_harm(UNNOTICED)

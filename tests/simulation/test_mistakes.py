@@ -1,44 +1,25 @@
 """No single mistake of an administrator, and no wrong answer of a store, destroys a record."""
 
-from collections.abc import Callable
-
 import pytest
 
+from quorate_broker.features.tiering.store import tree
+from quorate_testkit.broker.harnesses.lying_store import FALSE_404, SHORT_LISTING
 from quorate_testkit.broker.simulation.administration import store_mutations as mutations
 from quorate_testkit.broker.simulation.administration import store_tasks as mistakes
+from quorate_testkit.broker.simulation.administration.administrator import Task
+from quorate_testkit.broker.simulation.administration.run import (
+    QUICK_STORE,
+    AdministrationSimulation,
+    Options,
+)
+from quorate_testkit.broker.simulation.administration.site import LARGE
 from quorate_testkit.broker.simulation.batch import run_twice
 from quorate_testkit.broker.simulation.layers import MISTAKES
+from quorate_testkit.scenarios import SEED, catches, play
 
 SEEDS = 300
-MOST_SEEDS = 1_500
-"""The search for a mutation ends at the first error. Some need a rare answer of the store."""
 CHANGED, DELETED, LOST = "a copy has changed", "deleted without a decision", "Q1: "
 SEGMENTS = "has deleted segments"
-MUTATIONS = {
-    mutations.copied_files_keep_the_ownership: (mistakes.clone_of_stopped_cluster, CHANGED),
-    mutations.the_marker_is_not_renewed: (mistakes.clone_from_old_snapshots, CHANGED),
-    mutations.a_moved_broker_does_not_wait: (mistakes.clone_from_fresh_snapshots, CHANGED),
-    mutations.a_copy_deletes: (mistakes.clone_of_stopped_cluster, CHANGED),
-    mutations.a_copy_uploads: (mistakes.clone_of_stopped_cluster, CHANGED),
-    mutations.unknown_objects_count_as_released: (mistakes.clone_takes_ownership, DELETED),
-    mutations.unknown_topics_count_as_purged: (mistakes.clone_takes_ownership, DELETED),
-    mutations.unknown_objects_are_not_kept: (mistakes.clone_takes_ownership, DELETED),
-    mutations.a_missing_store_is_not_reported: (mistakes.missing_store, "does not say"),
-    mutations.an_empty_store_is_always_claimed: (mistakes.changed_store, "to another store"),
-    mutations.the_newest_object_is_not_looked_for: (mistakes.incomplete_copy_of_store, SEGMENTS),
-    mutations.followers_need_not_see_the_store: (mistakes.unshared_store, SEGMENTS),
-    mutations.uploads_are_not_confirmed: (mistakes.unmounted_store, SEGMENTS),
-    mutations.a_recovery_ignores_the_store: (mistakes.recovery_from_stale_replica, LOST),
-    mutations.a_rebuild_trusts_one_listing: (mistakes.recovery_without_replicas, LOST),
-    mutations.a_rebuild_trusts_one_answer: (mistakes.recovery_without_replicas, "be rebuilt"),
-    mutations.a_full_disk_drops_remote_records: (mistakes.full_disk_in_outage, LOST),
-    mutations.a_full_disk_purges_tiered_topics: (mistakes.full_disk_in_outage, DELETED),
-    mutations.only_a_new_address_counts_as_a_move: (mistakes.clone_from_fresh_snapshots, CHANGED),
-    mutations.a_follower_needs_no_proof_of_its_own: (mistakes.return_without_store, SEGMENTS),
-    mutations.uploads_are_not_read_back: (mistakes.damaged_upload, LOST),
-    mutations.a_leader_trusts_its_clock: (mistakes.clock_far_ahead, LOST),
-}
-"""For each mutation, the mistake that exposes it, and words from the error."""
 
 
 @pytest.mark.parametrize("seed", range(len(mistakes.ALL)), ids=lambda at: mistakes.ALL[at].__name__)
@@ -56,13 +37,139 @@ def test_many_seeds_keep_their_records() -> None:
     MISTAKES.check(range(SEEDS))
 
 
+def make(mistake: Task, brokers: int = 1, **prescribed: object) -> None:
+    """Makes one mistake on a new cluster."""
+    options = Options(
+        (LARGE,) * brokers,
+        True,
+        (mistake,),
+        settings=QUICK_STORE,
+        constants=((tree, "FANOUT", 16),),
+        prescribed=prescribed,
+    )
+    play(AdministrationSimulation(SEED, None, options))
+
+
 @pytest.mark.full
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("mutate", MUTATIONS, ids=lambda one: one.__name__)
-def test_a_missing_rule_is_caught(
-    mutate: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    mistake, words = MUTATIONS[mutate]
-    mutate(monkeypatch)
-    seeds = range(mistakes.ALL.index(mistake), MOST_SEEDS, len(mistakes.ALL))
-    assert MISTAKES.catches(seeds, words)
+@catches(
+    {
+        mutations.copied_files_keep_the_ownership: CHANGED,
+        mutations.a_copy_deletes: CHANGED,
+        mutations.a_copy_uploads: CHANGED,
+    }
+)
+def test_a_copy_of_the_files_leaves_the_store_alone() -> None:
+    make(mistakes.clone_of_stopped_cluster)
+
+
+@pytest.mark.full
+@catches({mutations.the_marker_is_not_renewed: CHANGED})
+def test_old_snapshots_leave_the_store_alone() -> None:
+    make(mistakes.clone_from_old_snapshots)
+
+
+@pytest.mark.full
+@catches(
+    {
+        mutations.a_moved_broker_does_not_wait: CHANGED,
+        mutations.only_a_new_address_counts_as_a_move: CHANGED,
+    }
+)
+def test_fresh_snapshots_at_the_same_addresses_leave_the_store_alone() -> None:
+    make(mistakes.clone_from_fresh_snapshots, subnet="")
+
+
+@pytest.mark.full
+@catches(
+    {
+        mutations.unknown_objects_count_as_released: DELETED,
+        mutations.unknown_topics_count_as_purged: DELETED,
+        mutations.unknown_objects_are_not_kept: DELETED,
+    }
+)
+def test_a_new_owner_keeps_the_objects_that_it_does_not_know() -> None:
+    make(mistakes.clone_takes_ownership)
+
+
+@pytest.mark.full
+@catches({mutations.a_missing_store_is_not_reported: "does not say"})
+def test_a_missing_store_is_reported() -> None:
+    make(mistakes.missing_store)
+
+
+@pytest.mark.full
+@catches({mutations.an_empty_store_is_always_claimed: "to another store"})
+def test_a_cluster_writes_to_no_other_store() -> None:
+    make(mistakes.changed_store)
+
+
+@pytest.mark.full
+@catches({mutations.the_newest_object_is_not_looked_for: SEGMENTS})
+def test_an_incomplete_copy_of_the_store_costs_no_segment() -> None:
+    make(mistakes.incomplete_copy_of_store)
+
+
+@pytest.mark.full
+@catches({mutations.followers_need_not_see_the_store: SEGMENTS})
+def test_a_follower_without_the_store_keeps_its_segments() -> None:
+    make(mistakes.unshared_store, brokers=3, replica=1)
+
+
+@pytest.mark.full
+@catches({mutations.uploads_are_not_confirmed: SEGMENTS})
+def test_a_leader_whose_store_is_unmounted_keeps_its_segments() -> None:
+    make(mistakes.unmounted_store)
+
+
+@pytest.mark.full
+@catches({mutations.a_follower_needs_no_proof_of_its_own: SEGMENTS})
+def test_a_follower_that_returns_without_the_store_keeps_its_segments() -> None:
+    make(mistakes.return_without_store, brokers=3, replica=1, needs_only_entry=True)
+
+
+@pytest.mark.full
+@catches({mutations.a_recovery_ignores_the_store: LOST})
+def test_a_recovery_from_a_stale_replica_keeps_the_later_uploads() -> None:
+    make(
+        mistakes.recovery_from_stale_replica,
+        brokers=3,
+        replica=1,
+        pause_s=0,
+        lie="",
+        begin_empty=(),
+    )
+
+
+@pytest.mark.full
+@catches({mutations.a_rebuild_trusts_one_listing: LOST})
+def test_a_rebuild_survives_a_short_listing() -> None:
+    make(mistakes.recovery_without_replicas, lie=SHORT_LISTING, truths=0, begin_empty=())
+
+
+@pytest.mark.full
+@catches({mutations.a_rebuild_trusts_one_answer: "be rebuilt"})
+def test_a_rebuild_survives_a_false_404() -> None:
+    make(mistakes.recovery_without_replicas, lie=FALSE_404, truths=0, begin_empty=())
+
+
+@pytest.mark.full
+@catches(
+    {
+        mutations.a_full_disk_drops_remote_records: LOST,
+        mutations.a_full_disk_purges_tiered_topics: DELETED,
+    }
+)
+def test_a_full_disk_in_an_outage_costs_no_remote_record() -> None:
+    make(mistakes.full_disk_in_outage)
+
+
+@pytest.mark.full
+@catches({mutations.uploads_are_not_read_back: LOST})
+def test_a_damaged_upload_is_repeated() -> None:
+    make(mistakes.damaged_upload)
+
+
+@pytest.mark.full
+@catches({mutations.a_leader_trusts_its_clock: LOST})
+def test_a_leader_whose_clock_is_ahead_deletes_nothing() -> None:
+    make(mistakes.clock_far_ahead, brokers=3)

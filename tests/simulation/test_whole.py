@@ -1,32 +1,20 @@
 """Whole brokers in one thread, on virtual time: clients, faults, and final checks."""
 
 import dataclasses
-import itertools
 import uuid
 from collections.abc import Callable, Iterable
 
 import pytest
 
 from quorate_broker.core.partition import loan_spec
-from quorate_broker.core.partition.transaction_table import TransactionTable
-from quorate_broker.interfaces.kafka.fetch import offset_for_leader_epoch
-from quorate_broker.node.broker import Broker
-from quorate_broker.runtime.data_path.data_path import DataPath
-from quorate_broker.runtime.maintenance import read_offsets
-from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
-from quorate_testkit.broker.simulation import journal_mutations
 from quorate_testkit.broker.simulation.batch import Batch, run_twice
 from quorate_testkit.broker.simulation.checkers import ViolationError
 from quorate_testkit.broker.simulation.layers import TRANSACTIONS, WHOLE
-from quorate_testkit.broker.simulation.mutations import Mutation
-from quorate_testkit.broker.simulation.mutations import is_caught as is_violation
-from quorate_testkit.broker.simulation.whole import mutations, options, recreated, run
-from quorate_testkit.broker.simulation.whole.undeleted import UNDELETED
+from quorate_testkit.broker.simulation.whole import options, recreated
 
 SHORT, ROWS = 1, 4
 """Each row has every kind of fault; the last ones run with the long tests."""
 SEEDS_PER_ROW = 5
-MOST_SEEDS = 100
 MANY, AT_A_TIME = 10_000, 250
 
 seen_so_far = Batch()
@@ -124,112 +112,6 @@ def test_the_seeds_draw_every_cluster_size_and_mixed_replication_factors() -> No
     drawn = [options.of_seed(seed) for seed in range(200)]
     assert {each.nodes for each in drawn} == set(range(1, 8))
     assert {each.replication_factor for each in drawn if each.other_replicas} >= {1, 2, 3, 4}
-
-
-SHORTER_LOG_SEEDS = {
-    mutations.copied_logs_are_trusted: 783,
-    mutations.zeros_in_a_record_prove_a_torn_write: 727,
-    mutations.followers_never_lose_entries: 1326,
-}
-"""The seed that caught each mutation most recently. It is tried first."""
-
-
-@pytest.mark.quick
-@pytest.mark.parametrize("mutate", mutations.NEEDS)
-def test_trust_in_a_shorter_log_is_caught(
-    mutate: Mutation, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    mutate(monkeypatch)
-    likely = itertools.islice(mutations.list_likely_seeds(mutate), 20)
-    seeds = itertools.chain([SHORTER_LOG_SEEDS[mutate]], likely)
-    assert any(is_violation(WHOLE.run(seed, None)) for seed in seeds)
-
-
-def is_caught(words: str, pinned: int, others: Iterable[int] = range(MOST_SEEDS)) -> bool:
-    """Whether a seed fails with these words. A change of the code may change what the pinned one
-    meets; then others are tried."""
-    seeds = itertools.chain((pinned,), (seed for seed in others if seed != pinned))
-    return any(words in WHOLE.run(seed, None).error for seed in seeds)
-
-
-@pytest.mark.quick
-@pytest.mark.usefixtures("plain_world")
-def test_a_leader_that_reports_no_end_for_a_consumed_epoch_is_caught(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """Many clients would start again from the beginning of the log."""
-    monkeypatch.setattr(offset_for_leader_epoch, "_end_of", lambda view, epoch: (-1, -1))
-    assert is_caught("was read", 0)
-
-
-@pytest.mark.quick
-@pytest.mark.usefixtures("plain_world")
-def test_an_abort_that_consumers_do_not_learn_of_is_caught(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(TransactionTable, "aborted", lambda table, begin, end: [])
-    assert is_caught("K: b'txn", 0)
-
-
-@pytest.mark.needs("extension")
-@pytest.mark.quick
-@pytest.mark.usefixtures("plain_world")
-def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """Others could have gone: the broker does not ask how far groups have read."""
-
-    async def find_nothing(*_: object) -> dict[tuple[str, int], int]:
-        return {}
-
-    calm = {"nodes": 1, "pause": 0, "partition": 0, "one_way": 0, "compacted": False}
-    filling = dataclasses.replace(options.of_seed(69), **calm)
-    assert filling.short_disk, "choose a seed that fills the disk"
-    monkeypatch.setattr(options, "draw", lambda *_: filling)
-    assert WHOLE.run(0, None).error == ""
-    monkeypatch.setattr(read_offsets, "find", find_nothing)
-    assert is_caught("unread, and keeps", 0)
-
-
-@pytest.mark.needs("extension")
-@pytest.mark.quick
-@pytest.mark.usefixtures("plain_world")
-def test_a_broker_that_does_not_replay_its_append_journal_is_caught(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """A replica then lacks a committed entry that it has synced."""
-    assert WHOLE.run(6, None).error == ""
-    journal_mutations.the_journal_is_not_replayed(monkeypatch)
-    assert is_caught(", which ends at ", 6)
-
-
-@pytest.mark.needs("extension")
-@pytest.mark.quick
-@pytest.mark.usefixtures("plain_world")
-def test_a_broker_that_lends_no_log_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(DataPath, "lend", lambda *_: None)
-    monkeypatch.setattr(run, "HEAL_US", 5_000_000)
-    assert is_caught("the native data path is not used", 690)
-
-
-@pytest.mark.usefixtures("pure_python")
-@pytest.mark.quick
-def test_a_restored_topic_whose_open_replicas_announce_no_leader_is_caught(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    def restore_silently(broker: Broker, groups: list[str]) -> None:
-        broker._replicas.leaders.restore(groups)
-
-    async def shut_others(reconciler: ReplicaReconciler, topic_id: uuid.UUID, index: int) -> None:
-        """Few seeds would restore the topic before its replicas have closed."""
-        if reconciler._parts.controller.image.deleted_topics[topic_id].topic.name != UNDELETED:
-            await shut(reconciler, topic_id, index)
-
-    shut = ReplicaReconciler._shut
-    monkeypatch.setattr(ReplicaReconciler, "_shut", shut_others)
-    monkeypatch.setattr(Broker, "_restore_leaders", restore_silently)
-    restoring = (seed for seed in range(2 * MOST_SEEDS) if options.of_seed(seed).undelete)
-    assert is_caught("does not name itself", 5, restoring)
 
 
 def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_took_it() -> None:

@@ -21,6 +21,7 @@ from quorate_testkit.broker.simulation.administration.ledger import (
 )
 from quorate_testkit.broker.simulation.administration.site import LARGE, Premises, Server
 from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.broker.simulation.choices import Choices
 from quorate_testkit.broker.simulation.laws import pairs, writers
 from quorate_testkit.broker.simulation.laws.auditor import TOPICS, Auditor
 from quorate_testkit.broker.simulation.laws.books import CREDITS, DEBITS
@@ -43,6 +44,7 @@ class Administrator:
     ) -> None:
         self.site, self.ledger, self.drops_oldest = site, ledger, drops_oldest
         self.dice, self.seen, self.trace = site.cluster.dice, site.cluster.seen, site.cluster.trace
+        self.choices = Choices(self.dice)
         self.applications = Applications(site, self.ledger)
         self.follower = Follower(site, self.ledger)
         self.actions: list[str] = []
@@ -67,7 +69,7 @@ class Administrator:
     async def meanwhile(self) -> None:
         """Applications work, and the administrator may turn to something else."""
         await self.applications.work()
-        if self.dice.random() < 0.4:
+        if self.choices.chance("turns_to_small_task", 0.4):
             await self.perform(self.dice.choice(self._small_tasks))
 
     async def run(self, line: str) -> Result:
@@ -112,7 +114,8 @@ class Administrator:
         """The broker with the smallest disk is picked most often."""
         running = [one for one in self.site.members if one.is_serving and not one.is_hung]
         running += sorted(running, key=lambda one: one.disk.capacity)[:1] * 3
-        return self.dice.choice(running) if running else None
+        ids = [one.node_id for one in running]
+        return self.site.servers[self.choices.pick("broker", ids)] if ids else None
 
     def clone(self, is_snapshot: bool, subnet: str = "") -> Administrator:
         """Returns the same person at a stopped copy of all disks, which shares the store. Unlike a

@@ -43,7 +43,7 @@ async def _prepare(admin: Administrator) -> None:
         await admin.run(f"settings set log.retention.ms={300 * DAY_MS}")
     await admin.follower.follow()
     while len(admin.ledger.backups) < 2:
-        await _keep_backup(admin, is_full=admin.dice.random() < 0.2)
+        await _keep_backup(admin, is_full=admin.choices.chance("is_full", 0.2))
 
 
 def _while_running(make: Task) -> Task:
@@ -157,8 +157,9 @@ async def _expect_refusal(site: Premises, reason: str) -> None:
 @_while_running
 async def false_404(admin: Administrator) -> None:
     kept = _open(admin.site.store, admin.dice.choice(list(admin.ledger.backups)[1:])).manifest
-    key = admin.dice.choice((formats.manifest_key(kept.name), kept.contents_key))
-    admin.site.store.not_found[key] = times = admin.dice.choice((1, ALWAYS))
+    is_manifest = admin.choices.chance("hides_manifest", 0.5)
+    key = formats.manifest_key(kept.name) if is_manifest else kept.contents_key
+    admin.site.store.not_found[key] = times = admin.choices.pick("wrong_answers", (1, ALWAYS))
     is_deleted = await _delete_oldest(admin)
     must(times == 1 or not is_deleted, "M: a deletion has ignored an unreadable backup")
 
@@ -201,7 +202,9 @@ async def full_store(admin: Administrator) -> None:
 @_while_running
 async def reused_name(admin: Administrator) -> None:
     name = admin.dice.choice(list(admin.ledger.backups))
-    admin.site.store.not_found[formats.manifest_key(name)] = admin.dice.choice((1, ALWAYS))
+    admin.site.store.not_found[formats.manifest_key(name)] = admin.choices.pick(
+        "wrong_answers", (1, ALWAYS)
+    )
     await admin.applications.write(BACKED_UP)
     await complete(admin.site, f"/v1/backups/{name}")
 

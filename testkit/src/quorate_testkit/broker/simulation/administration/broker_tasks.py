@@ -91,8 +91,8 @@ async def return_after_days(admin: Administrator) -> None:
         await applications.put(b"tick", deletes=False)
         await site.skip(MINUTE_MS, then_s=1)
     await admin.meanwhile()
-    if admin.dice.random() < 0.5:
-        if admin.dice.random() < 0.7:
+    if admin.choices.chance("restores_placement", 0.5):
+        if admin.choices.chance("stops_balancer", 0.7):
             await admin.type("settings set balancer.mode=advise")
         for path, replicas in saved.items():
             await admin.send(path, [{"node_id": one} for one in replicas])
@@ -102,9 +102,9 @@ async def return_after_days(admin: Administrator) -> None:
 
 async def move_to_new_disks(admin: Administrator) -> None:
     """Stops each broker, copies its files, starts it, and waits only until it is ready."""
-    if admin.dice.random() < 0.7:
+    if admin.choices.chance("throttles", 0.7):
         await admin.type(f"settings set leader.replication.throttled.rate={SLOW_BYTES_PER_S}")
-    for server in admin.site.members[: admin.dice.choice((1, 3, MAX_BROKERS))]:
+    for server in admin.site.members[: admin.choices.pick("moved_brokers", (1, 3, MAX_BROKERS))]:
         if not server.is_serving or server.is_hung:
             continue
         await admin.site.switch_off(server)
@@ -116,7 +116,7 @@ async def move_to_new_disks(admin: Administrator) -> None:
         if not await admin.site.switch_on(server, 8):
             server.unmounted = former
             return
-        await asyncio.sleep(admin.dice.choice((0, 1)))
+        await asyncio.sleep(admin.choices.pick("pause_s", (0, 1)))
 
 
 async def restore_old_copy(admin: Administrator) -> None:

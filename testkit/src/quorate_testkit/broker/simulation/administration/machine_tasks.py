@@ -54,10 +54,10 @@ async def _pick_in_healthy(admin: Administrator) -> Server:
 async def fail_writes(admin: Administrator) -> None:
     """The folder of a topic fails for a moment, or until someone repairs the disk."""
     server = await _pick_in_healthy(admin)
-    name = await create_single(admin, server) if admin.dice.random() < 0.6 else PLAIN
+    name = await create_single(admin, server) if admin.choices.chance("has_single", 0.6) else PLAIN
     server.failing_path = str(admin.site.image.topics[name].id)
     await admin.applications.write(name)
-    if admin.dice.random() < 0.5 or not server.has_fenced:
+    if admin.choices.chance("heals_by_itself", 0.5) or not server.has_fenced:
         server.failing_path = ""
     await asyncio.sleep(1)
 
@@ -66,7 +66,7 @@ async def boot_without_volume(admin: Administrator) -> None:
     """A machine boots with an empty mount point. The volume is too small for two copies of its
     data, and comes back at the next boot, or when a finding asks for it."""
     site, server = admin.site, await _pick_in_healthy(admin)
-    has_single = admin.dice.random() < 0.6 and await create_single(admin, server)
+    has_single = admin.choices.chance("has_single", 0.6) and await create_single(admin, server)
     await take_down(admin, server)
     volume = server.disk
     tight = max(server.used_bytes * 3 // 2, server.used_bytes + 5 * RESERVE_BYTES)
@@ -132,7 +132,7 @@ async def _restart(
 async def clone_machine(admin: Administrator) -> None:
     """A copy of a running machine boots with its service enabled, and is stopped a little later."""
     site, original = admin.site, await _pick_in_healthy(admin)
-    clone = site.clone(original, is_snapshot=admin.dice.random() < 0.7)
+    clone = site.clone(original, is_snapshot=admin.choices.chance("is_snapshot", 0.7))
     members = site.members
     before = _list_connections(original, members)
     for turn in range(admin.dice.randint(200, 600)):
@@ -186,9 +186,9 @@ async def boot_old_snapshots(admin: Administrator) -> None:
     The administrator notices that, and gives one broker after the other its newer disk."""
     site = admin.site
     await admin.follower.follow()
-    servers, take = site.members, admin.dice.choice((SimDisk.snapshot, SimDisk.copy))
+    servers, take = site.members, admin.choices.pick("take", (SimDisk.snapshot, SimDisk.copy))
     old = {one: take(one.disk) for one in servers}
-    await asyncio.sleep(admin.dice.choice((0, 3)))
+    await asyncio.sleep(admin.choices.pick("pause_s", (0, 3)))
     await admin.applications.work()
     newer = {one: one.disk for one in servers}
     for server in servers:

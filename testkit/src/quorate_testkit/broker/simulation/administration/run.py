@@ -50,6 +50,7 @@ from quorate_testkit.broker.simulation.administration.site import (
     Premises,
 )
 from quorate_testkit.broker.simulation.careers.stage import EAST, WEST
+from quorate_testkit.broker.simulation.choices import Choices, Prescribed
 from quorate_testkit.broker.simulation.laws import auditor, pairs, writers
 from quorate_testkit.broker.simulation.report import LineWriter, Report
 
@@ -164,6 +165,7 @@ class Options:
     """Constants of the product that are lowered, so that few records reach their limits."""
     features: frozenset[str] | None = None
     """The features that an auditor keeps in use during each task. They need a standby."""
+    prescribed: Prescribed = dataclasses.field(default_factory=dict)
 
     def describe(self) -> str:
         sizes = ", ".join(f"{one / (1 << 20):.2g}" for one in self.disks)
@@ -261,6 +263,7 @@ class AdministrationSimulation:
         disks = options.disks[:1] if options.grows else options.disks
         self._site = self._add_site(EAST, len(options.disks), disks, options.drops_oldest)
         self._admin = Administrator(self._site, Ledger(), options.drops_oldest, SMALL_TASKS)
+        self._admin.choices = Choices(self._admin.dice, options.prescribed)
         self._settle: Task = Administrator.settle
         if options.has_standby:
             self._site.neighbors.append(standby := self._add_site(WEST, 1, (LARGE,), False))
@@ -285,6 +288,7 @@ class AdministrationSimulation:
                 self._run()
             except ExceptionGroup as group:
                 raise group.exceptions[0] from None
+        self._admin.choices.check_used()
         acked = self._admin.ledger.count
         self.trace(f"{acked} acknowledged, {world.dice.random()}")
         return Report(

@@ -57,7 +57,11 @@ def _find_leader(site: Premises) -> Replica:
 
 
 def _pick_replica(admin: Administrator) -> Server:
-    return admin.site.servers[admin.dice.choice(sorted(admin.site.replicas(TIERED)))]
+    """The replicas are numbered from the leader on."""
+    site = admin.site
+    leader = site.leader(TIERED)
+    ids = sorted(site.replicas(TIERED), key=lambda one: (one != leader, one))
+    return site.servers[ids[admin.choices.pick("replica", range(len(ids)))]]
 
 
 def _list_errors(site: Premises) -> str:
@@ -141,7 +145,8 @@ async def clone_from_old_snapshots(admin: Administrator) -> None:
 
 @_mistake
 async def clone_from_fresh_snapshots(admin: Administrator) -> None:
-    await _use_clone(admin.clone(is_snapshot=True, subnet=admin.dice.choice(("10.9.0", "", ""))))
+    subnet = admin.choices.pick("subnet", ("10.9.0", "", ""))
+    await _use_clone(admin.clone(is_snapshot=True, subnet=subnet))
 
 
 @_mistake
@@ -247,7 +252,7 @@ async def return_without_store(admin: Administrator) -> None:
     start = site.replicas(TIERED)[server.node_id].state.local_start_offset
     await site.halt(server)
     await site.configure(TIERED, local_retention_bytes=1)
-    await (_drain(site) if admin.dice.random() < 0.5 else _archive(admin))
+    await (_drain(site) if admin.choices.chance("needs_only_entry", 0.5) else _archive(admin))
     site.unmount(server)
     await site.resume()
     await asyncio.sleep(SWEEPS_S)
@@ -259,10 +264,12 @@ async def return_without_store(admin: Administrator) -> None:
 
 async def _recover(admin: Administrator, uploaded: int) -> None:
     """Only the uploaded records can come back. One wrong answer of the store stops no recovery."""
-    site, begin_empty = admin.site, admin.dice.choice(((), (TIERED,)))
+    site, begin_empty = admin.site, admin.choices.pick("begin_empty", ((), (TIERED,)))
     admin.ledger.give_up(PLACE, range(uploaded, 1 << 62))
     admin.seen["step: recover"] += 1
-    site.store.lie(admin.dice.choice(LIES), admin.dice.choice((0, 0, 2, 3, 5, 8)))
+    site.store.lie(
+        admin.choices.pick("lie", LIES), admin.choices.pick("truths", (0, 0, 2, 3, 5, 8))
+    )
     for _ in range(PATIENCE_S):
         await asyncio.sleep(1)
         if not any(one.node and one.node.broker for one in site.members):
@@ -306,7 +313,7 @@ async def recovery_from_stale_replica(admin: Administrator) -> None:
         return
     await site.halt(survivor)
     await _archive(admin)
-    await asyncio.sleep(admin.dice.choice((0, 10)))
+    await asyncio.sleep(admin.choices.pick("pause_s", (0, 10)))
     uploaded = _find_leader(site).state.remote.next_offset
     await site.halt()
     for server in members:

@@ -87,10 +87,10 @@ class Interference:
     async def before_upload(self) -> None:
         if self.strikes("compaction"):
             await asyncio.sleep(0.5)
-            self._probe.on_leader(COMPACTED, _seal)
+            self._probe.on_leader(COMPACTED, seal)
             await asyncio.sleep(0.2)
             for machine, _ in self._probe.replicas(COMPACTED):
-                _wake_compaction(machine)
+                wake_compaction(machine)
             await asyncio.sleep(0.2)
 
     def _delay_markers(self, partition: Partition) -> None:
@@ -115,13 +115,13 @@ class Interference:
         self._cluster.scheduler.after(800_000, lambda: vars(partition).pop(method, None))
 
 
-def _seal(partition: Partition) -> None:
+def seal(partition: Partition) -> None:
     """Makes all records eligible for compaction, which would otherwise take many seconds."""
     replica = partition._replica
     partition._feed(replica.roll)
     partition._feed(replica.checkpoint, replica._raft.now_ms)
 
 
-def _wake_compaction(machine: Machine) -> None:
+def wake_compaction(machine: Machine) -> None:
     if machine.loop is not None and machine.node is not None and machine.node.broker is not None:
         machine.loop.call_soon(machine.node.broker._log_maintenance.compaction.wake)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator
+from unittest import mock
 
 from quorate_broker.core.groups.commands import CommittedOffset, OffsetCommit
 from quorate_broker.core.partition.partition import Partition
@@ -58,6 +59,22 @@ class Probe:
         if (found := self.leader(topic)) and found[0].loop is not None:
             found[0].loop.call_soon(call, found[1])
 
+    @contextlib.contextmanager
+    def deposing(self, topic: str) -> Iterator[None]:
+        """Lets the followers elect a new leader, while the old one receives no Raft messages."""
+        found = self.leader(topic)
+        assert found is not None
+        old, leader = found
+        assert old.node is not None
+        with (
+            mock.patch.object(leader, "receive", _drop),
+            mock.patch.object(old.node.broker, "receive", _drop),
+        ):
+            for machine, partition in self.replicas(topic):
+                if machine is not old and machine.loop is not None:
+                    machine.loop.call_soon(partition.peer_lost, old.node_id)
+            yield
+
     def tick(self) -> None:
         self._scheduler.after(_INTERVAL_US, self.tick)
         if self._scheduler.now_us < self.active_until_us:
@@ -101,3 +118,7 @@ class Probe:
         with contextlib.suppress(KafkaError):
             if set(await machine.node.context.coordinate(GROUP, command)) == {ErrorCode.NONE}:
                 self._committed_schemas = max(self._committed_schemas, schemas.offset)
+
+
+def _drop(*_: object) -> None:
+    """Loses a message."""

@@ -24,6 +24,7 @@ from quorate_testkit.broker.simulation.careers.ledger import (
     Log,
     find_latest,
 )
+from quorate_testkit.broker.simulation.choices import Choices
 
 MAX_MESSAGE_BYTES = 2_000
 GROUP = "billing"
@@ -38,8 +39,9 @@ FIRST_ORDERS, BALANCES = Partition(ORDERS, 0), Partition(ACCOUNTS, 0)
 class Applications:
     """The methods take a client of the cluster that they use."""
 
-    def __init__(self, ledger: Ledger, dice: random.Random) -> None:
+    def __init__(self, ledger: Ledger, dice: random.Random, choices: Choices | None = None) -> None:
         self._ledger, self._dice = ledger, dice
+        self._choices = choices or Choices(dice)
         self._numbers = itertools.count()
         self._open: tuple[TransactionalProducer, list[tuple[Partition, int, bytes, bytes]]] | None
         self._open = None
@@ -65,17 +67,38 @@ class Applications:
         if dice.random() < 0.4:
             await self.begin(client)
             await self.end(client, commits=dice.random() < 0.5)
-        if dice.random() < 0.7:
-            position = dice.choice(list(self._ledger.logs[FIRST_ORDERS])) + 1
-            await client.commit(GROUP, ORDERS, position)
-            self._ledger.note_commit(position)
-        elif dice.random() < 0.4:
-            await client.delete_group(GROUP)
-            self._ledger.note_commit(None)
-        if dice.random() < 0.4:
-            acl = dice.choice(ACLS)
-            await set_acl(client, acl, acl not in self._ledger.acls[-1])
-            self._ledger.acls.append(self._ledger.acls[-1] ^ {acl})
+        if self._choices.chance("commits_offset", 0.7):
+            await self._commit(client)
+        elif self._choices.chance("deletes_group", 0.4):
+            await self._delete_group(client)
+        if self._choices.chance("changes_acl", 0.4):
+            await self._toggle(client, dice.choice(ACLS))
+
+    async def grant_access(self, client: TopicClient) -> None:
+        """Make sure that the group and all ACLs exist."""
+        await self._commit(client)
+        for acl in ACLS:
+            if acl not in self._ledger.acls[-1]:
+                await self._toggle(client, acl)
+
+    async def revoke_access(self, client: TopicClient) -> None:
+        """Delete the group and all ACLs."""
+        await self._delete_group(client)
+        for acl in sorted(self._ledger.acls[-1]):
+            await self._toggle(client, acl)
+
+    async def _commit(self, client: TopicClient) -> None:
+        position = self._dice.choice(list(self._ledger.logs[FIRST_ORDERS])) + 1
+        await client.commit(GROUP, ORDERS, position)
+        self._ledger.note_commit(position)
+
+    async def _delete_group(self, client: TopicClient) -> None:
+        await client.delete_group(GROUP)
+        self._ledger.note_commit(None)
+
+    async def _toggle(self, client: TopicClient, acl: Acl) -> None:
+        await set_acl(client, acl, acl not in self._ledger.acls[-1])
+        self._ledger.acls.append(self._ledger.acls[-1] ^ {acl})
 
     async def write(
         self, client: TopicClient, place: Partition, key: bytes, value: bytes | None

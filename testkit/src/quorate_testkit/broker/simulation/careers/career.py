@@ -18,6 +18,7 @@ from quorate_testkit.broker.simulation.careers.applications import BALANCES, App
 from quorate_testkit.broker.simulation.careers.ledger import ACCOUNTS, ORDERS, Contents, Ledger
 from quorate_testkit.broker.simulation.careers.stage import EAST, KAFKA, WEST, CareerStage
 from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.broker.simulation.choices import NOTHING, Choices, Prescribed
 
 OLD_TOPIC, NEW_TOPIC, SCHEMAS = "changelog", "invoices", "_schemas"
 TEAM, TEAM_TOPIC = "team", "payroll"
@@ -56,10 +57,12 @@ class Career:
         dice: random.Random,
         note: Callable[[str], None],
         has_mirrors: bool = False,
+        prescribed: Prescribed = NOTHING,
     ) -> None:
         self.ledger = Ledger()
         self._stage, self._dice, self._note = stage, dice, note
-        self._applications = Applications(self.ledger, dice)
+        self.choices = Choices(dice, prescribed)
+        self._applications = Applications(self.ledger, dice, self.choices)
         self._admin = Administrator(stage, self.ledger, dice, note)
         self.home = KAFKA
         self._has_mirrors = has_mirrors
@@ -230,7 +233,7 @@ class Career:
             self._has_open_transaction, commits = False, self._dice.random() < 0.3
             self._stage.wait(self._applications.end(self._stage.client(self.home), commits))
         self._work()
-        if may_take_days and self._dice.random() < 0.6:
+        if may_take_days and self.choices.chance("days_pass", 0.6):
             self._pass_days()
 
     def _leave_transaction_open(self) -> None:
@@ -295,7 +298,7 @@ class Career:
     def absence(self) -> None:
         """Only a Quorate source remembers that its tombstones have had a shorter retention."""
         name, day_ms = self._follower, int(self._stage.day_s * 1000)
-        lowers = self.home != KAFKA and self._dice.random() < 0.5
+        lowers = self.home != KAFKA and self.choices.chance("lowers_retention", 0.5)
         if lowers:
             self._set_tombstone_retention(30 * day_ms)
         self._lose_follower()
@@ -323,7 +326,7 @@ class Career:
         self.ledger.trimmed = {self.home}
         # The copy waits for a shorter retention that would explain the trim. The next step may
         # begin before that.
-        for _ in range(self._dice.choice((0, 4, 4, 4))):
+        for _ in range(self.choices.pick("waits_after_trim", (0, 4, 4, 4))):
             stage.sleep(0.7)
             if any(one["reason"] for each in stage.mirrors(name) for one in each["topics"]):
                 break
@@ -401,7 +404,7 @@ class Career:
         if EAST in self.ledger.without_tombstones:
             self._judge()  # the applications delete the keys that a forced resumption has kept
         self._work()
-        if self._dice.random() < 0.3:
+        if self.choices.chance("days_pass", 0.3):
             self._pass_days()
         code, text = admin.run_impatiently(EAST, f"mirror reverse {KAFKA} --yes")
         if code and "--skip-deleted" in text:
@@ -442,7 +445,7 @@ class Career:
     def swap(self) -> None:
         admin, old, new = self._admin, self.home, self._follower
         self._work()
-        if self._dice.random() < 0.5:
+        if self.choices.chance("follows_before_swap", 0.5):
             self._follow(new)
         line = f"mirror reverse {new} --yes"
         if self._is_team_on_kafka:
@@ -488,7 +491,7 @@ class Career:
         self._move_team()
         self._work()
         self._follow_in_all(new)
-        if self._dice.random() < 0.4:
+        if self.choices.chance("standby_lags", 0.4):
             self._leave_transaction_open()
             self._kill(new)
             self._work_unseen(may_take_days=False)
@@ -503,26 +506,30 @@ class Career:
         return old
 
     def fail_over(self) -> None:
-        stage, apps, dice = self._stage, self._applications, self._dice
-        if has_new_topic := dice.random() < 0.4:
+        stage, apps, choices = self._stage, self._applications, self.choices
+        if has_new_topic := choices.chance("deletes_topic", 0.4):
             stage.wait(apps.create(stage.client(self.home), NEW_TOPIC, 1))
+        if revokes := choices.chance("revokes_access", 0.2):
+            stage.wait(apps.grant_access(stage.client(self.home)))
         old = self._lose_home()
+        if revokes:
+            stage.wait(apps.revoke_access(stage.client(self.home)))
         if has_new_topic:
             self._note("topic deleted in a failover")
             self._delete_new_topic()
-            if dice.random() < 0.5:
+            if choices.chance("recreates_topic", 0.5):
                 self._note("topic recreated in a failover")
                 stage.wait(apps.create(stage.client(self.home), NEW_TOPIC, 1))
                 self._work()
         self._start(old)
-        if is_trimmed := dice.random() < 0.15:
+        if is_trimmed := choices.chance("trims_former_primary", 0.15):
             self._note("former primary trimmed")
             stage.wait(applications.trim_all(stage.client(old)))
         self._admin.demand(old, f"mirror reverse {self.home} --yes")
         if is_trimmed:  # the copy notices that when it next reads the source's settings
             stage.sleep(_SETTINGS_S)
         self._follow(old)
-        if dice.random() < 0.6:
+        if choices.chance("swaps_back", 0.6):
             self._judge()
             self.swap()
         if NEW_TOPIC in self.ledger.topics:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.simulation.careers.career import MOVED, ON_KAFKA, WITH_STANDBY, Career
 from quorate_testkit.broker.simulation.careers.virtual import VirtualStage
+from quorate_testkit.broker.simulation.choices import Prescribed
 from quorate_testkit.broker.simulation.laws import auditor
 from quorate_testkit.broker.simulation.report import LineWriter, Report
 
@@ -42,6 +43,7 @@ class Options:
     has_schemas: bool = False
     team: str = ""
     """How another team moves its topic; see `Career.begin`."""
+    prescribed: Prescribed = field(default_factory=dict)
 
     def describe(self) -> str:
         return (
@@ -70,7 +72,7 @@ class CareerSimulation:
     def run(self) -> Report:
         """Runs the seed, and raises the first violation."""
         world, stage = self._world, VirtualStage(self._world)
-        career = Career(stage, self._dice, self._note)
+        career = Career(stage, self._dice, self._note, prescribed=self.options.prescribed)
         with stage.entered():
             options = self.options
             has_old_topic = bool(options.script) or self._dice.random() < 0.25
@@ -81,6 +83,7 @@ class CareerSimulation:
             if self.is_audited:
                 site = stage.client(career.prepare_audit())
                 stage.wait(auditor.audit(site, site.machines))
+        career.choices.check_used()
         acked = sum(map(len, career.ledger.logs.values()))
         return Report(self.trace.checksum, world.scheduler.events, acked, 0, world.seen)
 

@@ -20,7 +20,7 @@ from quorate_broker.core.metadata.next_steps import Finding, Remedy
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.links import failures
 from quorate_testkit.broker.simulation.links.clients import GUARDED, Guard, Intruder, Newcomer
-from quorate_testkit.broker.simulation.links.failures import Link
+from quorate_testkit.broker.simulation.links.failures import Failure, Link
 from quorate_testkit.broker.simulation.report import LineWriter
 from quorate_testkit.broker.simulation.whole.clients import TOPIC
 from quorate_testkit.broker.simulation.whole.machine import Machine
@@ -39,10 +39,12 @@ EVENTS = (*(one.name for one in failures.ALL), "broker fenced", "restart behind 
 
 
 class LinksSimulation(WholeSimulation):
-    """Consecutive seeds have consecutive failures."""
+    """Consecutive seeds have consecutive failures, unless a test prescribes the `failure`."""
 
-    def __init__(self, seed: int, write_line: LineWriter | None = None) -> None:
-        self.failure = failures.ALL[seed % len(failures.ALL)]
+    def __init__(
+        self, seed: int, write_line: LineWriter | None = None, failure: Failure | None = None
+    ) -> None:
+        self.failure = failure or failures.ALL[seed % len(failures.ALL)]
         self._dice = random.Random(f"links {seed}")
         super().__init__(seed, write_line)
         self.cluster.settings = (*SETTINGS, *self.failure.settings)

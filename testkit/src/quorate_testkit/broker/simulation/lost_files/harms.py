@@ -67,12 +67,18 @@ def kind_of(path: str) -> str:
     return re.sub(r"\b[0-9a-f-]{8,}\b", "N", path)
 
 
-def choose_path(disk: SimDisk, dice: random.Random, harm: Harm, kind: str = "") -> str:
+def choose_path(
+    disk: SimDisk, dice: random.Random, harm: Harm, kind: str = "", part: str = ""
+) -> str:
     """Chooses a path of this kind. Without one, each kind is equally likely, except that the files
-    of topics, which hold the records, and the aim of this harm count more."""
+    of topics, which hold the records, and the aim of this harm count more.
+
+    Only paths that contain `part` are candidates.
+    """
     paths = defaultdict(list)
     for path in disk.list_paths(ROOT):
-        paths[kind_of(path)].append(path)
+        if part in path:
+            paths[kind_of(path)].append(path)
     weights = [
         _AIM_WEIGHT if known == _AIMS.get(harm) else _WEIGHTS.get(known, 1) for known in paths
     ]

@@ -37,6 +37,7 @@ from quorate_testkit.broker.harnesses.two_clusters import WITHOUT_FAULTS, World
 from quorate_testkit.broker.harnesses.virtual_terminal import quorate
 from quorate_testkit.broker.simulation.administration.site import Premises, Server
 from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.broker.simulation.choices import NOTHING, Choices, Prescribed
 from quorate_testkit.broker.simulation.laws import auditor
 from quorate_testkit.broker.simulation.laws.law import NO_BROKER_SERVES
 from quorate_testkit.broker.simulation.lost_files import harms
@@ -91,6 +92,8 @@ class Options:
     segment_bytes: int = SMALL_SEGMENT
     kind: str = ""
     """The kind of the harmed path, if a test prescribes it."""
+    topic: str = ""
+    """The topic whose path is harmed, if a test prescribes it."""
 
     def describe(self) -> str:
         return str(dataclasses.asdict(self) | {"harm": self.harm.__name__})
@@ -123,12 +126,16 @@ class Exposed(Server):
 
 
 class LostFilesSimulation:
-    """The run of one seed. A test may prescribe its `options`."""
+    """The run of one seed. A test may prescribe its `options`, and the other decisions."""
 
     is_audited = False
 
     def __init__(
-        self, seed: int, write_line: LineWriter | None = None, options: Options | None = None
+        self,
+        seed: int,
+        write_line: LineWriter | None = None,
+        options: Options | None = None,
+        prescribed: Prescribed = NOTHING,
     ) -> None:
         self.options = options = options or draw(seed)
         physics = dataclasses.replace(
@@ -136,6 +143,7 @@ class LostFilesSimulation:
         )
         self._world = world = World(physics, seed, write_line)
         self.trace = world.trace
+        self._choices = Choices(world.dice, prescribed)
         plain = world.add_site("site", options.brokers, SETTINGS)
         plain.cluster.loses_files = True
         self._site = site = world.sites[0] = Premises(plain, world._clock, ())
@@ -152,6 +160,7 @@ class LostFilesSimulation:
     def run(self) -> Report:
         world = self._world
         world.run(self._run)
+        self._choices.check_used()
         self.trace(f"{len(self._acked)} acknowledged, {world.dice.random()}")
         return Report(self.trace.checksum, world.scheduler.events, len(self._acked), 0, world.seen)
 
@@ -169,10 +178,10 @@ class LostFilesSimulation:
     async def _create_topics(self) -> None:
         """The second topic has two replicas: on the victim, and on the broker that stays."""
         site = self._site
-        dice = self._world.dice
         ids = [server.node_id for server in (self._victim, *self._others)]
         for (topic, _), replicas in zip(self._partitions, (ids, ids[:2]), strict=False):
-            await site.place(topic, dice.sample(replicas, len(replicas)))
+            first = self._choices.pick("first_leader", range(len(replicas)))
+            await site.place(topic, replicas[first:] + replicas[:first])
             await site.configure(topic, retention_ms=-1)
             await site.wait_for(topic)
         await self._write(3)
@@ -196,7 +205,7 @@ class LostFilesSimulation:
 
     async def _run_with_replicas(self, holder: Server, lagging: Server) -> None:
         if self.options.has_lagging:
-            await self._end(lagging, self._world.dice.choice(ENDS[1:]))
+            await self._end(lagging, self._choices.pick("lagging_end", ENDS[1:]))
         await self._write(3, patience_s=ELECTION_S * 2)
         await self._harm()
         await asyncio.gather(
@@ -209,7 +218,7 @@ class LostFilesSimulation:
         await self._write(1)
         await self._heal()
         await self._check_records()
-        if self.options.harm is harms.refuse_reads or self._world.dice.random() < 0.2:
+        if self.options.harm is harms.refuse_reads or self._choices.chance("scrubs", 0.2):
             await self._site.skip(HOUR_MS, then_s=SCRUB_S)
             await self._heal()
             self._check_segments()
@@ -223,14 +232,17 @@ class LostFilesSimulation:
         options = self.options
         victim = self._victim
         pause_s = options.pause_s
-        path = harms.choose_path(victim.disk, self._world.dice, options.harm, options.kind)
+        topic_id = str(self._site.image.topics[options.topic].id) if options.topic else ""
+        path = harms.choose_path(
+            victim.disk, self._world.dice, options.harm, options.kind, topic_id
+        )
         self.trace(f"{victim.node_id} is harmed: {options.harm.__name__} {path}")
         self._world.seen.update(
             [f"harm: {options.harm.__name__}", f"harmed: {harms.kind_of(path)}"]
         )
         options.harm(victim.disk, path, self._world.dice)
         left = victim.disk.list_paths(ROOT)
-        if pause_s is not None and self._world.dice.random() < 0.5:
+        if pause_s is not None and self._choices.chance("writes_after_harm", 0.5):
             await self._write(1)
         if path == ROOT and options.harm is not harms.refuse_reads:
             has_stopped = await holds(lambda: not victim.is_up, NOTICE_S)

@@ -13,10 +13,14 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
+from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.features.registry.calls import Backend, Call, Caller, Reply
+from quorate_testkit.broker.simulation.backups.probe import Probe
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.whole.cluster import Cluster
 from quorate_testkit.broker.simulation.whole.machine import Machine
+from quorate_testkit.broker.simulation.whole.run import STEP
+from quorate_testkit.waiting import holds
 
 WRITE_S, READ_S = 4.0, 0.3
 
@@ -32,16 +36,17 @@ class Clients:
         """The schema that an id has for good, or None if it was permanently deleted."""
         self._cluster = cluster
         self._machines = machines
+        self._probe = Probe(cluster.scheduler, machines)
         self._numbers = itertools.count()
         self._given: dict[int, str] = {}
 
     async def run(self) -> None:
         while not self.is_stopped:
             with contextlib.suppress(NoAnswer):
-                await self._use_subject(f"s{next(self._numbers)}")
+                await self.use_subject(f"s{next(self._numbers)}")
             await asyncio.sleep(self._cluster.dice.uniform(0.2, 2.0))
 
-    async def _use_subject(self, subject: str) -> None:
+    async def use_subject(self, subject: str) -> None:
         ids = [await self.register(subject) for _ in range(2)]
         await self._check_versions(subject, [1, 2])
         deleted = await self.write("DELETE", f"subjects/{subject}/versions/latest")
@@ -66,6 +71,40 @@ class Clients:
         self._cluster.seen["schema registered"] += 1
         await self.check_id(schema_id, found["schema"])
         return schema_id
+
+    async def purge(self, subject: str, schema_id: int, machine: Machine) -> None:
+        """Permanently deletes a subject that has only this schema."""
+        for url in (f"subjects/{subject}", f"subjects/{subject}?permanent=true"):
+            await self.write("DELETE", url, None, machine)
+        self.settled[schema_id] = None
+
+    async def lose_highest_id(self) -> None:
+        """Only one broker takes part in the deletion, so the others miss the tombstone."""
+        machine = self._machines[0]
+        await self.purge("last", await self.register("last", machine), machine)
+        for _ in range(16):
+            await self.write("PUT", "config/x", {"compatibilityGroup": "x" * 2_048}, machine)
+            await asyncio.sleep(1)  # two compactions are needed, each after a checkpoint
+            logs = [one.log for _, one in self._probe.replicas(SCHEMAS_TOPIC)]
+            stored = (bytes(data) for log in logs for *_, data in log.walk(log.first_index, STEP))
+            if not any(b'"last"' in data for data in stored):
+                self._cluster.seen["highest id compacted"] += 1
+                return
+
+    async def register_past_deposed_leader(self) -> None:
+        """Registers a schema with a new leader, before the old leader knows of the election."""
+        found = self._probe.leader(SCHEMAS_TOPIC)
+        others = [one for one in self._probe.replicas(SCHEMAS_TOPIC) if one != found]
+        if found is None or len(others) < 2:
+            return
+        with self._probe.deposing(SCHEMAS_TOPIC):
+            if await holds(lambda: self._probe.leader(SCHEMAS_TOPIC) in others, WRITE_S, 0.01):
+                await self.register("deposed", next(one for one, it in others if it.is_leader))
+
+    async def check_all_ids(self) -> None:
+        for schema_id, text in self.settled.items():
+            if await self.check_id(schema_id, text) < len(self._machines):
+                raise NoAnswer
 
     async def check_id(self, schema_id: int, text: str | None) -> int:
         """Returns the number of brokers that have answered."""

@@ -36,7 +36,7 @@ from quorate_testkit.broker.simulation.whole.run import FOREVER, HEAL_US, WholeS
 from quorate_testkit.broker.simulation.whole.undeleted import UNDELETED
 
 _STORE_TIMEOUT_MS = 600
-_SETTINGS = (
+SETTINGS = (
     "object.store.url=/store",
     "remote.log.manager.task.interval.ms=200",
     "remote.log.cleanup.interval.ms=300",
@@ -63,7 +63,7 @@ class TieringSimulation(WholeSimulation):
         store.seen, store.fault_rate = self.seen, dice.choice((0.0, 0.03, 0.15))
         for key in _OF_OTHERS:
             store.place(key, b"foreign")
-        cluster.settings = _SETTINGS
+        cluster.settings = SETTINGS
         cluster.open_store = lambda _, source: RetryingStore(store, source, _STORE_TIMEOUT_MS)
         cluster.watch = self._watch = TieringWatch(self.seen, store.objects)
         client = (cluster, self.history, self.options.nodes)

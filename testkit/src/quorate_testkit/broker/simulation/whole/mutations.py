@@ -1,14 +1,15 @@
-"""Makes brokers trust a log that has become shorter. The simulator must detect that."""
+"""Each function removes one rule of whole brokers that the layer `whole` checks."""
 
 from __future__ import annotations
 
-import itertools
-from collections.abc import Iterator
-
 from quorate_broker.core.log.recovery import distrust, recovery
+from quorate_broker.core.partition.transaction_table import TransactionTable
 from quorate_broker.core.raft import leading
-from quorate_testkit.broker.simulation.mutations import Mutation, Patch
-from quorate_testkit.broker.simulation.whole import options
+from quorate_broker.interfaces.kafka.fetch import offset_for_leader_epoch
+from quorate_broker.node.broker import Broker
+from quorate_broker.runtime.data_path.data_path import DataPath
+from quorate_broker.runtime.maintenance import read_offsets
+from quorate_testkit.broker.simulation.mutations import Patch
 
 
 def copied_logs_are_trusted(patch: Patch) -> None:
@@ -28,34 +29,27 @@ def followers_never_lose_entries(patch: Patch) -> None:
     patch.setattr(leading, "_has_shrunk", lambda *_: False)
 
 
-NEEDS: dict[Mutation, dict[str, object]] = {
-    copied_logs_are_trusted: {
-        "harm": "old copy",
-        "nodes": 3,
-        "replicas": 3,
-        "other_replicas": (1,),
-    },
-    zeros_in_a_record_prove_a_torn_write: {
-        "nodes": 1,
-        "payload": "zeros",
-        "short_disk": 0,
-        "native": 0.0,
-    },
-    followers_never_lose_entries: {
-        "harm": "vanished batch",
-        "nodes": 3,
-        "replicas": 3,
-        "native": 0.0,
-    },
-}
-"""For each mutation, the options of the seeds that are most likely to detect it."""
-_ALWAYS = {"damage": 20, "older": 0.0}
+def a_consumed_epoch_has_no_end(patch: Patch) -> None:
+    patch.setattr(offset_for_leader_epoch, "_end_of", lambda view, epoch: (-1, -1))
 
 
-def list_likely_seeds(mutate: Mutation) -> Iterator[int]:
-    """Yields the seeds that draw these options. Unlike pinned seeds, they survive code changes."""
-    needs = _ALWAYS | NEEDS[mutate]
-    for seed in itertools.count():
-        drawn = options.of_seed(seed)
-        if all(getattr(drawn, name) == value for name, value in needs.items()):
-            yield seed
+def consumers_do_not_learn_of_aborts(patch: Patch) -> None:
+    patch.setattr(TransactionTable, "aborted", lambda table, begin, end: [])
+
+
+def a_full_disk_ignores_what_groups_have_read(patch: Patch) -> None:
+    async def find_nothing(*_: object) -> dict[tuple[str, int], int]:
+        return {}
+
+    patch.setattr(read_offsets, "find", find_nothing)
+
+
+def no_log_is_lent(patch: Patch) -> None:
+    patch.setattr(DataPath, "lend", lambda *_: None)
+
+
+def open_replicas_of_a_restored_topic_announce_no_leader(patch: Patch) -> None:
+    def restore_silently(broker: Broker, groups: list[str]) -> None:
+        broker._replicas.leaders.restore(groups)
+
+    patch.setattr(Broker, "_restore_leaders", restore_silently)

@@ -217,22 +217,32 @@ class TransactionalProducer(Client):
         )
         await self._coordinate(request, 5 if self._version == 2 else 3, _GROUP)
 
-    async def _transact(self) -> None:
-        began_us = self.cluster.scheduler.now_us
+    async def begin(self, partitions: Iterable[int]) -> None:
+        """Begins a transaction with a record for each of these partitions, and with an offset."""
+        if self._producer is None:
+            await self._init()
         made = self._made
         name = f"{self.name}-{made}".encode()
         self._made += 1
         self._ledger.has_become(name, Fate.OPEN)
-        for number in range(self._dice.randint(1, 3)):
-            partition = self._dice.randrange(PARTITIONS)
+        for number, partition in enumerate(partitions):
             await self._write(partition, name + b":%d" % number)
         await self._commit_offset(made)
-        committed = self._dice.random() < 0.7
+
+    async def end(self, committed: bool) -> None:
+        name = f"{self.name}-{self._made - 1}".encode()
         if committed:
             self._ledger.has_become(name, Fate.ENDING)
         await self._end(committed)
         self._ledger.has_become(name, Fate.COMMITTED if committed else Fate.ABORTED)
         self.cluster.seen[f"transaction {'committed' if committed else 'aborted'}"] += 1
+
+    async def _transact(self) -> None:
+        began_us = self.cluster.scheduler.now_us
+        count = self._dice.randint(1, 3)
+        await self.begin(self._dice.randrange(PARTITIONS) for _ in range(count))
+        committed = self._dice.random() < 0.7
+        await self.end(committed)
         if committed:
             self.acked_us = max(self.acked_us, began_us)
         if self._dice.random() < 0.1:
