@@ -7,22 +7,10 @@ from collections import Counter
 import pytest
 
 from quorate_broker.cli.grammar import index
-from quorate_broker.core.log import start_history
-from quorate_broker.core.log.datadir import DataDir, NodeFile
-from quorate_broker.core.metadata.membership import quorum_loss
-from quorate_broker.core.metadata.membership.starts import Timeline
-from quorate_broker.core.raft import purges
+from quorate_broker.core.log.datadir import NodeFile
 from quorate_broker.core.trust import DirectoryTrust
-from quorate_broker.features.balancing.rules.plan import Plan
-from quorate_broker.features.balancing.service.intake import Intake
-from quorate_broker.interfaces.admin.findings import reported, rules
 from quorate_broker.interfaces.client.gateway import Partition
-from quorate_broker.interfaces.net.peers.mesh import Mesh
-from quorate_broker.interfaces.net.peers.peer_connections import PeerRegistry
-from quorate_broker.runtime.maintenance.space_reclaimer import SpaceReclaimer
 from quorate_broker.runtime.membership import memory
-from quorate_broker.runtime.membership.refilling import Refill
-from quorate_broker.runtime.recovery.replica_recovery import ReplicaRecovery
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.broker.simulation import layers
@@ -31,12 +19,14 @@ from quorate_testkit.broker.simulation.administration import (
     broker_tasks,
     data_tasks,
     machine_tasks,
+    mutations,
 )
 from quorate_testkit.broker.simulation.administration.administrator import Administrator, Task
 from quorate_testkit.broker.simulation.administration.ledger import PLAIN, TRANSACTIONAL
 from quorate_testkit.broker.simulation.administration.run import AdministrationSimulation, Options
 from quorate_testkit.broker.simulation.administration.site import LARGE, SMALL
 from quorate_testkit.broker.simulation.batch import Outcome, run_twice
+from quorate_testkit.scenarios import SEED, catches, play
 from quorate_testkit.waiting import holds
 
 SEEDS = 300
@@ -77,8 +67,9 @@ def perform(task: Task, disks: tuple[int, ...], seed=0, drops_oldest=True, grows
     return layers._run_without_collector(seed, make)
 
 
-def find_violation(task: Task, words: str, disks=(LARGE,) * 3, grows: bool = False) -> bool:
-    return any(words in perform(task, disks, one, grows=grows).error for one in range(20))
+def play_task(task: Task, disks=(LARGE,) * 3, grows=False, **prescribed: object) -> Counter[str]:
+    options = Options(disks, True, (task,), grows, prescribed=prescribed)
+    return play(AdministrationSimulation(SEED, None, options)).seen
 
 
 async def lose_all_replicas(admin: Administrator) -> None:
@@ -514,18 +505,14 @@ def test_a_move_that_cannot_be_confirmed_is_advised_to_go_back_before_a_recovery
     assert "step: recover" not in outcome.seen
 
 
-def test_a_boot_without_the_volume_costs_no_record_and_the_findings_name_retired() -> None:
-    seen, wanted = (
-        Counter(),
-        [f"step: {one}" for one in ("move_retired", "reattach_disk", "recover")],
-    )
-    for seed in range(20):
-        outcome = perform(machine_tasks.boot_without_volume, (LARGE,) * 3, seed)
-        assert outcome.error == ""
-        seen += outcome.seen
-        if all(seen[one] for one in wanted):
-            break
-    assert all(seen[one] for one in wanted)
+@pytest.mark.parametrize(
+    ("has_single", "steps"), [(False, ["move_retired"]), (True, ["reattach_disk", "recover"])]
+)
+def test_a_boot_without_the_volume_costs_no_record_and_the_findings_name_retired(
+    has_single: bool, steps: list[str]
+) -> None:
+    seen = play_task(machine_tasks.boot_without_volume, has_single=has_single)
+    assert all(seen[f"step: {one}"] for one in steps)
 
 
 def test_a_majority_that_boots_without_its_volumes_gets_them_back_without_a_recovery() -> None:
@@ -627,89 +614,75 @@ def test_many_seeds_keep_the_laws() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_log_that_continues_without_its_tombstones_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(purges, "accept_mark", lambda *_: True)
-    assert find_violation(
-        broker_tasks.return_after_days, "returns after its deletion", (LARGE,) * 4
+@catches({mutations.a_log_continues_without_its_tombstones: "returns after its deletion"})
+def test_a_broker_that_was_away_for_days_brings_no_deleted_key_back() -> None:
+    play_task(
+        broker_tasks.return_after_days,
+        (LARGE,) * 4,
+        broker=1,
+        restores_placement=True,
+        stops_balancer=True,
+        turns_to_small_task=False,
     )
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_copied_disk_that_is_set_aside_while_its_broker_reports_ready_is_caught(monkeypatch):
-    real_open = DataDir.open
-
-    def set_copies_aside(*arguments):
-        if (datadir := real_open(*arguments)).copied is None:
-            return datadir
-        datadir.set_aside()
-        datadir.close()
-        return real_open(*arguments)
-
-    monkeypatch.setattr(DataDir, "open", set_copies_aside)
-    monkeypatch.setattr(Refill, "is_complete", lambda *_: True)
-    assert find_violation(broker_tasks.move_to_new_disks, "ViolationError: Q1")
+@catches({mutations.a_copied_disk_is_set_aside_while_its_broker_reports_ready: "Q1"})
+def test_a_move_to_new_disks_loses_no_record() -> None:
+    play_task(broker_tasks.move_to_new_disks, throttles=True, moved_brokers=3, pause_s=0)
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_refill_that_ignores_the_sizes_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(Plan, "has_room", lambda *_, **__: True)
-    monkeypatch.setattr(Intake, "_review", lambda *_: None)
-    monkeypatch.setattr(
-        SpaceReclaimer, "_count_wanted_bytes", lambda self: max(1, self._disk_space.wanted_bytes)
+@catches({mutations.a_refill_ignores_the_sizes: "are lost"})
+def test_a_small_disk_drops_no_records_for_a_refill() -> None:
+    play_task(
+        broker_tasks.return_after_days,
+        UNEVEN,
+        broker=1,
+        restores_placement=False,
+        turns_to_small_task=False,
     )
-    errors = (perform(broker_tasks.return_after_days, UNEVEN, one).error for one in range(20))
-    assert any("records of partition" in error and "are lost" in error for error in errors)
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_first_broker_that_forms_a_second_cluster_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(Mesh, "list_callers", lambda _: {})
-    assert find_violation(machine_tasks.lose_seed_disk, "formed a second cluster", grows=True)
+@catches({mutations.a_first_broker_forms_a_second_cluster: "formed a second cluster"})
+def test_a_seed_with_an_empty_disk_joins_the_cluster_that_it_has_founded() -> None:
+    play_task(machine_tasks.lose_seed_disk, grows=True)
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_clone_that_displaces_its_original_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(PeerRegistry, "find_rival", lambda *_: None)
-    assert find_violation(machine_tasks.clone_machine, "Q2: a clone displaces broker")
+@catches({mutations.a_clone_displaces_its_original: "Q2: a clone displaces broker"})
+def test_a_snapshot_does_not_displace_its_running_original() -> None:
+    play_task(machine_tasks.clone_machine, broker=2, is_snapshot=True)
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_newer_disk_that_joins_a_cluster_of_snapshots_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(Timeline, "has_left_behind", lambda *_: False)
-    assert find_violation(machine_tasks.boot_old_snapshots, "ViolationError: Q1")
+@catches({mutations.a_newer_disk_joins_a_cluster_of_snapshots: "Q1"})
+def test_newer_disks_keep_their_records_after_a_boot_from_snapshots() -> None:
+    play_task(machine_tasks.boot_old_snapshots, take=SimDisk.snapshot, pause_s=0)
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_refused_rollback_that_erases_the_starts_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(start_history, "read", lambda *_: None)
-    assert find_violation(machine_tasks.try_rollback, "the advice is to give up records")
+@catches({mutations.a_refused_rollback_erases_the_starts: "the advice is to give up records"})
+def test_a_refused_rollback_of_all_brokers_needs_no_recovery() -> None:
+    play_task(
+        machine_tasks.try_rollback, has_single=True, rolls_back_all=True, rewrites_node_file=True
+    )
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_advice_to_give_up_a_replica_after_one_failed_write_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(ReplicaRecovery, "schedule", lambda *_: False)
-    monkeypatch.setattr(reported, "_list", lambda _: iter(()))
-    monkeypatch.setattr(quorum_loss, "spare_offline", lambda found: found)
-    assert find_violation(machine_tasks.fail_writes, "the advice is to give up records")
+@catches({mutations.one_failed_write_gives_up_a_replica: "the advice is to give up records"})
+def test_nobody_is_advised_to_give_up_a_replica_after_one_failed_write() -> None:
+    play_task(machine_tasks.fail_writes, has_single=True, heals_by_itself=True)
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_an_advised_decommission_that_cannot_finish_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(rules._Rules, "_find_obstacle", lambda *_: None)
-    assert find_violation(lose_machine, "Q3: the advised decommission of broker 3 cannot finish")
+@catches({mutations.any_decommission_is_advised: "decommission of broker 3 cannot finish"})
+def test_only_a_decommission_that_can_finish_is_advised() -> None:
+    play_task(lose_machine)
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_findings_that_overlook_retired_are_caught(monkeypatch) -> None:
-    monkeypatch.setattr(reported, "_list", lambda _: iter(()))
-    assert find_violation(machine_tasks.boot_without_volume, "Q3: retired/ fills the disk")
+@catches({mutations.findings_overlook_retired: "Q3: retired/ fills the disk"})
+def test_a_finding_says_that_retired_fills_a_disk() -> None:
+    play_task(machine_tasks.boot_without_volume, has_single=False)

@@ -11,6 +11,7 @@ import pytest
 from quorate_broker.core.transactions.records import TOPIC as TRANSACTIONS_TOPIC
 from quorate_broker.core.wire import batch
 from quorate_broker.features.backups.routes import KEEP_UNKNOWN_MS
+from quorate_broker.features.backups.rules import formats
 from quorate_broker.features.backups.rules.cut import SCHEMAS_TOPIC
 from quorate_broker.features.backups.store import catalog
 from quorate_broker.features.backups.store.leases import StoreBusyError
@@ -62,7 +63,7 @@ async def commit_in_cut(stage: BackupStage, within_s: float, before=None) -> Non
     async for step in stage.steps():
         if step == RECORDS:
             if before is not None:
-                await before()
+                await before(producer)
             committing = stage.commit(producer)
             await holds(lambda: stage.count_markers() == PARTITIONS, within_s)
     await committing
@@ -84,10 +85,12 @@ async def test_a_cut_is_repeated_if_a_commit_could_not_wait(stage: BackupStage) 
 @catches({mutations.a_new_coordinator_is_ignored: PARTIAL})
 @on_stage(BackupStage, brokers=2)
 async def test_a_cut_is_repeated_if_the_coordinator_has_changed(stage: BackupStage) -> None:
-    async def move_coordinator() -> None:
+    async def move_coordinator(producer) -> None:
         old = stage.site.leader(TRANSACTIONS_TOPIC)
         stage.probe.on_leader(TRANSACTIONS_TOPIC, lambda one: one.transfer_leadership(None))
         await until(lambda: stage.site.leader(TRANSACTIONS_TOPIC) not in (0, old))
+        await asyncio.sleep(0.1)
+        producer._coordinators.clear()
 
     await commit_in_cut(stage, within_s=1.5, before=move_coordinator)
 
@@ -166,8 +169,11 @@ async def test_a_cut_has_the_records_that_only_the_followers_have_synced(stage) 
     async for step in stage.steps():
         if step == RECORDS:
             await until(write_natively)
-            stage.machine(site.leader(TOPIC)).slow_until_us = stage.world.scheduler.now_us + 50_000
-            await until(write_natively)
+            leader = site.leader(TOPIC)
+            stage.machine(leader).slow_until_us = stage.world.scheduler.now_us + 50_000
+            writing = stage.world.begin(write_natively())
+            await asyncio.sleep(0.05)  # the followers have synced the record
+    assert await writing
     stage.backup.check_records(stage.history, len(stage.history.acked))
 
 
@@ -256,16 +262,23 @@ async def test_a_backup_has_a_topic_that_is_created_during_its_cut(stage: Backup
 @catches({mutations.leases_are_ignored: "has lost an object"})
 @on_stage(BackupStage)
 async def test_a_deletion_takes_no_object_from_a_running_backup(stage: BackupStage) -> None:
-    store = stage.store
+    """The deletion runs after the backup has checked its objects, and before its manifest."""
+    store, put = stage.store, stage.store.put
     await stage.site.create(TOPIC)
     await stage.write(TOPIC, b"reused")
     async for _ in stage.steps("older"):
         pass
     await asyncio.sleep(1)
-    async for step in stage.steps("incremental"):
-        if step is UPLOAD:
+
+    async def put_after_deletion(key: str, *pieces: bytes) -> None:
+        if key == formats.manifest_key("incremental"):
             with contextlib.suppress(StoreBusyError):
                 await catalog.delete(
                     store, "older", stage.world.dice, store._wall_ms, KEEP_UNKNOWN_MS
                 )
+        await put(key, *pieces)
+
+    with mock.patch.object(store, "put", put_after_deletion):
+        async for _ in stage.steps("incremental"):
+            pass
     assert stage.backup.manifest.uploaded_bytes < stage.backup.manifest.size_bytes

@@ -2,12 +2,13 @@
 
 import pytest
 
-from quorate_broker.features.mirroring.service.group_offsets import GroupCopier
-from quorate_testkit.broker.simulation.administration import network_tasks
+from quorate_testkit.broker.simulation.administration import mutations, network_tasks
+from quorate_testkit.broker.simulation.administration.administrator import Administrator
 from quorate_testkit.broker.simulation.administration.run import AdministrationSimulation, Options
 from quorate_testkit.broker.simulation.administration.site import LARGE
 from quorate_testkit.broker.simulation.batch import attempt
 from quorate_testkit.broker.simulation.layers import COMBINED
+from quorate_testkit.scenarios import SEED, catches, play
 
 SEEDS = 300
 
@@ -25,10 +26,11 @@ def test_many_seeds_keep_the_laws() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.timeout(600)
-def test_a_standby_without_the_offsets_of_groups_is_caught(monkeypatch) -> None:
-    async def copy_nothing(*_) -> str:
-        return ""
+@catches({mutations.a_standby_gets_no_offsets_of_groups: "Q4: no advice gives west the group's"})
+def test_a_standby_gets_the_offsets_of_groups() -> None:
+    async def commit(admin: Administrator) -> None:
+        await admin.applications.work()
 
-    monkeypatch.setattr(GroupCopier, "copy", copy_nothing)
-    assert COMBINED.catches(range(3), "Q4: no advice gives west the group's offset")
+    play(
+        AdministrationSimulation(SEED, None, Options((LARGE,), False, (commit,), has_standby=True))
+    )

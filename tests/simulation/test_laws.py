@@ -1,8 +1,6 @@
 """Each layer has an auditor that finds a broken law, and `combined` reports what it never drew."""
 
-import asyncio
 import dataclasses
-import functools
 import itertools
 import pkgutil
 from unittest import mock
@@ -10,18 +8,10 @@ from unittest import mock
 import pytest
 
 from quorate_broker import features
-from quorate_broker.cli.commands import erase
-from quorate_broker.core.metadata.topics import schema_rules
 from quorate_broker.core.partition import log_start
 from quorate_broker.core.partition.replica_state import ReplicaState
-from quorate_broker.features.backups.service.uploader import Uploader
 from quorate_broker.features.registry import encoding
 from quorate_broker.features.registry.errors import Code, RegistryError
-from quorate_broker.interfaces.client import jobs, redrive
-from quorate_broker.runtime.coordinators.fencing import Fencing
-from quorate_broker.runtime.coordinators.owed_markers import Predecessors
-from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
-from quorate_broker.runtime.replicas.forwarded_appends import ForwardedAppends
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.simulation import layers
 from quorate_testkit.broker.simulation.administration import audited_tasks, data_tasks
@@ -36,37 +26,26 @@ from quorate_testkit.broker.simulation.administration.site import LARGE
 from quorate_testkit.broker.simulation.batch import Audited, Batch, Outcome, attempt
 from quorate_testkit.broker.simulation.careers import run as careers
 from quorate_testkit.broker.simulation.checkers import ViolationError
-from quorate_testkit.broker.simulation.laws import auditor, pairs
+from quorate_testkit.broker.simulation.laws import auditor, mutations, pairs
 from quorate_testkit.broker.simulation.laws.books import DEBITS
 from quorate_testkit.broker.simulation.laws.law import NO_BROKER_SERVES, Law
 from quorate_testkit.broker.simulation.lost_files import harms
 from quorate_testkit.broker.simulation.lost_files import run as lost_files
+from quorate_testkit.scenarios import SEED, catches, play
 
 SEEDS = range(12)
-"""The auditor commits and undeletes in a random order, so one seed may miss a fault."""
+TORN = "is torn, and it was committed"
 
 
-def audit(seed: int) -> None:
-    world = World(seed=seed)
+def audit(**prescribed: object) -> None:
+    world = World(seed=SEED)
     site = world.add_site("site", 1)
 
     async def story() -> None:
         await site.create("bystander")
-        await auditor.audit(site, site.machines)
+        await auditor.audit(site, site.machines, prescribed)
 
     world.run(story)
-
-
-def is_caught(words: str) -> bool:
-    for seed in SEEDS:
-        try:
-            audit(seed)
-        except* ViolationError as caught:
-            violations = caught.exceptions
-        else:
-            continue
-        return words in str(violations[0])
-    return False
 
 
 def meddle(monkeypatch, action) -> None:
@@ -80,33 +59,31 @@ def meddle(monkeypatch, action) -> None:
     monkeypatch.setattr(auditor.Auditor, "_undelete", undelete_and_meddle)
 
 
-def test_a_healthy_cluster_keeps_the_laws() -> None:
-    audit(0)
+@catches(
+    {
+        mutations.an_undelete_aborts_only_its_own_partition: TORN,
+        mutations.compaction_misses_its_deadline: "L3: an erased value is past its deadline",
+    }
+)
+def test_the_laws_hold_if_a_topic_returns_before_its_transaction_ends() -> None:
+    audit(undeletes_first=True, pause_s=1.5)
+
+
+@catches({mutations.a_commit_forgets_a_deleted_topic: TORN})
+def test_the_laws_hold_if_a_transaction_ends_while_its_topic_is_deleted() -> None:
+    audit(undeletes_first=False, pause_s=1.5)
 
 
 def test_a_lost_record_is_caught(monkeypatch) -> None:
     meddle(monkeypatch, lambda site: site.trim(DEBITS, 1))
-    assert is_caught("L1: the acknowledged records")
-
-
-def test_an_undelete_that_aborts_only_its_own_partition_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(Fencing, "hand_over", lambda *_: asyncio.sleep(0, False))
-    assert is_caught("is torn, and it was committed")
-
-
-def test_a_commit_that_forgets_a_deleted_topic_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(Predecessors, "find", lambda *_: set())
-    assert is_caught("is torn, and it was committed")
-
-
-def test_a_missed_deadline_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(LogCompaction, "clean", lambda *_: asyncio.sleep(0, False))
-    assert is_caught("L3: an erased value is past its deadline")
+    with pytest.raises(ViolationError, match="L1: the acknowledged records"):
+        audit()
 
 
 def test_a_change_of_a_topic_that_no_command_has_named_is_caught(monkeypatch) -> None:
     meddle(monkeypatch, lambda site: site.configure("bystander", retention_ms=1))
-    assert is_caught("L4: no command has named bystander")
+    with pytest.raises(ViolationError, match="L4: no command has named bystander"):
+        audit()
 
 
 @pytest.mark.parametrize("name", layers.LAYERS)
@@ -179,13 +156,14 @@ def combine(tasks=(data_tasks.rebalance,), features=(pairs.BACKUPS,)) -> Outcome
         settings=QUICK_STORE,
         features=frozenset(features),
     )
-    make = functools.partial(AdministrationSimulation, 0, None, options)
-    return layers._run_without_collector(0, make)
+    report = play(AdministrationSimulation(SEED, None, options))
+    return Outcome(SEED, options.describe(), seen=dict(report.seen))
 
 
+@catches({mutations.a_backup_keeps_an_object_with_an_erased_value: "outlives its backups"})
 def test_a_batch_reports_the_pairs_that_it_never_drew() -> None:
     outcome = combine((data_tasks.rebalance, data_tasks.look_around))
-    assert (outcome.error, outcome.seen["backups replaced"]) == ("", 1)
+    assert outcome.seen["backups replaced"] == 1
     batch = Batch()
     batch.add(outcome)
     undrawn = batch.undrawn(layers.COMBINED)
@@ -210,7 +188,7 @@ def test_a_task_within_another_one_counts_with_the_features() -> None:
 
 def test_a_swap_meets_an_open_transaction_and_a_deleted_topic() -> None:
     outcome = combine(("swap",), (pairs.DELETED_TOPIC,))
-    assert (outcome.error, outcome.seen["commit in a demotion"]) == ("", 1)
+    assert outcome.seen["commit in a demotion"] == 1
     assert pairs.name("step swap", pairs.TRANSACTIONS) in outcome.seen
     assert pairs.name("step swap", pairs.DELETED_TOPIC) in outcome.seen
 
@@ -219,43 +197,37 @@ async def type_patiently(admin: Administrator, line: str) -> bool:
     return not (await admin.run(line)).code
 
 
-def test_an_erase_command_that_writes_no_tombstone_is_caught(monkeypatch) -> None:
+@catches({mutations.the_erase_command_writes_no_tombstone: "L3: an erased value"})
+def test_the_erase_command_meets_its_deadline(monkeypatch) -> None:
     monkeypatch.setattr(Administrator, "type", type_patiently)
-    monkeypatch.setattr(erase, "_find_partitions", lambda *_: set())
-    assert "L3: an erased value" in combine((audited_tasks.erase_key,), ()).error
+    combine((audited_tasks.erase_key,), ())
 
 
-def test_a_redrive_that_delivers_nothing_is_caught(monkeypatch) -> None:
+@catches({mutations.a_redrive_delivers_nothing: "L1: the share group does not deliver"})
+def test_a_share_group_delivers_redriven_records(monkeypatch) -> None:
     monkeypatch.setattr(Administrator, "type", type_patiently)
-    monkeypatch.setattr(redrive, "carry_out", redrive.plan)
-    outcome = combine((audited_tasks.redrive_letters,), (pairs.SHARE_GROUPS,))
-    assert "L1: the share group does not deliver" in outcome.error
+    combine((audited_tasks.redrive_letters,), (pairs.SHARE_GROUPS,))
 
 
 @pytest.mark.parametrize("task", [audited_tasks.discard_jobs, audited_tasks.purge_jobs])
-def test_a_command_that_leaves_its_jobs_in_the_queue_is_caught(monkeypatch, task) -> None:
+@catches({mutations.a_command_leaves_its_jobs_in_the_queue: "delivers the discarded jobs"})
+def test_a_share_group_delivers_no_discarded_job(monkeypatch, task) -> None:
     monkeypatch.setattr(Administrator, "type", type_patiently)
-    monkeypatch.setattr(jobs, "carry_out", lambda *_: asyncio.sleep(0, 1))
-    assert "delivers the discarded jobs" in combine((task,), (pairs.SHARE_GROUPS,)).error
+    combine((task,), (pairs.SHARE_GROUPS,))
 
 
+@catches(
+    {
+        mutations.the_proxy_acknowledges_what_it_has_not_stored: "of law-posted are lost",
+        mutations.a_topic_skips_its_schema_check: "without a schema",
+    }
+)
 def test_a_task_meets_the_native_data_path_and_each_writer() -> None:
     used = pairs.NATIVE, pairs.QUOTAS, pairs.WRITE_CACHING, pairs.SASL, pairs.PROXY, pairs.DASHBOARD
     used += (pairs.SCHEMA_CHECKS,)
     with mock.patch.object(administration, "_NATIVE_SHARE", 1.0):
         outcome = combine((audited_tasks.copy_schemas,), used)
-    assert outcome.error == ""
     assert {pairs.name("copy_schemas", feature) for feature in used} <= set(outcome.seen)
-
-
-def test_a_proxy_that_acknowledges_what_it_has_not_stored_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(ForwardedAppends, "append", lambda *_: asyncio.sleep(0, 0))
-    assert "of law-posted are lost" in combine(features=(pairs.PROXY,)).error
-
-
-def test_a_topic_that_skips_its_schema_check_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(schema_rules, "derive", lambda _: None)
-    assert "without a schema" in combine(features=(pairs.SCHEMA_CHECKS,)).error
 
 
 def test_the_dashboard_reports_an_outage_of_the_registry_as_temporary() -> None:
@@ -267,7 +239,7 @@ def test_the_dashboard_reports_an_outage_of_the_registry_as_temporary() -> None:
         with mock.patch.object(encoding, "look_up", look_up):
             await admin.consumers[pairs.DASHBOARD].begin()
 
-    assert combine((write_in_outage,), (pairs.SCHEMAS, pairs.DASHBOARD)).error == ""
+    combine((write_in_outage,), (pairs.SCHEMAS, pairs.DASHBOARD))
     look_up.assert_awaited()
 
 
@@ -302,8 +274,3 @@ def test_the_report_knows_each_feature_and_tells_all_actions_apart() -> None:
     assert {package.name for package in pkgutil.iter_modules(features.__path__)} == set(by_package)
     assert set(by_package.values()) <= {*names, *pairs.NOT_SIMULATED}
     assert len(set(names)) == len(names)
-
-
-def test_a_backup_that_keeps_an_object_with_an_erased_value_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(Uploader, "matches", lambda *_: asyncio.sleep(0, True))
-    assert "L3: an erased value outlives its backups" in combine().error

@@ -9,7 +9,7 @@ import pytest
 from quorate_broker.core.log import reserve
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.wire import batch
-from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
+from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
 from quorate_testkit.broker.harnesses.two_clusters import WITHOUT_FAULTS
 from quorate_testkit.broker.harnesses.virtual_site import until
 from quorate_testkit.broker.simulation import journal_mutations

@@ -13,7 +13,7 @@ import traceback
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Protocol
+from typing import Protocol
 
 import msgspec
 
@@ -120,14 +120,6 @@ class Outcome(msgspec.Struct, frozen=True):
     lately: tuple[str, ...] = ()
     cpu_ms: int = 0
     """CPU time of one run."""
-
-
-class Mutation(NamedTuple):
-    """Removes a rule. If `seed` no longer fails with these words, later seeds are tried."""
-
-    apply: Callable[[Any], None]
-    words: str
-    seed: int
 
 
 class Drawn(Protocol):

@@ -228,12 +228,11 @@ def _install_previous_release(server: Server) -> None:
 async def try_rollback(admin: Administrator) -> None:
     """An older release refuses the cluster's feature level, on one broker or on all of them."""
     server = await _pick_in_healthy(admin)
-    if admin.dice.random() < 0.5:
+    if admin.choices.chance("has_single", 0.5):
         await create_single(admin, server)
-    servers = admin.dice.choice(([server], admin.site.members))
+    servers = admin.site.members if admin.choices.chance("rolls_back_all", 0.5) else [server]
+    rewrites = admin.choices.chance("rewrites_node_file", 0.5)
     recoveries = admin.seen["step: recover"]
-    await _restart(
-        admin, servers, admin.dice.choice((_start_release_0_4, _install_previous_release))
-    )
+    await _restart(admin, servers, _start_release_0_4 if rewrites else _install_previous_release)
     await admin.follower.follow()
     must(admin.seen["step: recover"] == recoveries, "Q2: a refused rollback needs a recovery")

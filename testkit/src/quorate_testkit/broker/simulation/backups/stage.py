@@ -87,7 +87,9 @@ class BackupStage(Stage):
 
         while not is_complete():
             has_moved = await holds(lambda: self._waiting or is_complete(), _PATIENCE_S, _POLL_S)
-            must(has_moved, "M: no backup completes")
+            if not has_moved:
+                status = await self.site.admin("GET", f"/v1/backups/{name}")
+                must(False, f"M: the backup does not complete: {status}")
             if self._waiting:
                 yield self._waiting[0]
                 self._waiting.clear()

@@ -24,6 +24,7 @@ from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.clients.topic_client import TopicClient
 from quorate_testkit.broker.harnesses.virtual_site import Site
 from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.broker.simulation.choices import NOTHING, Choices, Prescribed
 from quorate_testkit.broker.simulation.laws import erasure
 from quorate_testkit.broker.simulation.laws.books import (
     CREDITS,
@@ -53,8 +54,9 @@ Description = tuple[int, dict[str, str]]
 
 
 class Auditor:
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, prescribed: Prescribed = NOTHING) -> None:
         self.books = Books()
+        self.choices = Choices(site.cluster.dice, prescribed)
         self.has_secret = False
         self._site = site
         self._hasty = TopicClient(site.new_gateway(request_ms=HASTY_MS, retry_ms=HASTY_MS))
@@ -136,8 +138,10 @@ class Auditor:
 
     async def finish(self) -> None:
         """Commits and restores the deleted topic in any order, and erases the secret."""
-        steps = [self.commit, self._undelete, self._erase]
-        self._site.cluster.dice.shuffle(steps)
+        steps = [self.commit, self._undelete]
+        if self.choices.chance("undeletes_first", 0.5):
+            steps.reverse()
+        steps.insert(self._site.cluster.dice.randint(0, len(steps)), self._erase)
         self._hasty.gateway.expire_metadata()
         for step in steps:
             with contextlib.suppress(KafkaError, ConnectionError):
@@ -157,7 +161,7 @@ class Auditor:
         """Returns the HTTP status. The request has no effect on a topic that exists."""
         path = f"/v1/deleted_topics/{self._credits_id}/restore"
         answer = await self._site.request("POST", path, {})
-        await asyncio.sleep(self._site.cluster.dice.choice((0, 1.5)))
+        await asyncio.sleep(self.choices.pick("pause_s", (0, 1.5)))
         return answer.status_code
 
     async def _erase(self) -> None:
@@ -241,10 +245,10 @@ class Auditor:
         self._site.cluster.seen[Law.ERASURE.checked] += 1
 
 
-async def audit(site: Site, machines: Sequence[Machine]) -> None:
+async def audit(site: Site, machines: Sequence[Machine], prescribed: Prescribed = NOTHING) -> None:
     """Checks all laws on the cluster that a seed has left behind, around an undelete."""
     site.cluster.trace("audit")
-    auditor = Auditor(site)
+    auditor = Auditor(site, prescribed)
     listed = await site.gateway.retry(lambda: site.gateway.metadata(None))
     await auditor.prepare(one.name for one in listed.topics if one.name and not one.is_internal)
     await auditor.begin(deletes=True, is_healthy=True)
@@ -254,3 +258,4 @@ async def audit(site: Site, machines: Sequence[Machine]) -> None:
         tasks.create_task(auditor.judge_erasure(machines))
         await auditor.conclude()
     await auditor.judge()
+    auditor.choices.check_used()

@@ -1,0 +1,51 @@
+"""Each function breaks one of the laws, which an auditor must notice."""
+
+from __future__ import annotations
+
+import asyncio
+
+from quorate_broker.cli.commands import erase
+from quorate_broker.core.metadata.topics import schema_rules
+from quorate_broker.features.backups.service.uploader import Uploader
+from quorate_broker.interfaces.client import jobs, redrive
+from quorate_broker.runtime.coordinators.fencing import Fencing
+from quorate_broker.runtime.coordinators.owed_markers import Predecessors
+from quorate_broker.runtime.maintenance.log_maintenance.compaction import LogCompaction
+from quorate_broker.runtime.replicas.forwarded_appends import ForwardedAppends
+from quorate_testkit.broker.simulation.mutations import Patch
+
+
+def an_undelete_aborts_only_its_own_partition(patch: Patch) -> None:
+    patch.setattr(Fencing, "hand_over", lambda *_: asyncio.sleep(0, False))
+
+
+def a_commit_forgets_a_deleted_topic(patch: Patch) -> None:
+    patch.setattr(Predecessors, "find", lambda *_: set())
+
+
+def compaction_misses_its_deadline(patch: Patch) -> None:
+    patch.setattr(LogCompaction, "clean", lambda *_: asyncio.sleep(0, False))
+
+
+def the_erase_command_writes_no_tombstone(patch: Patch) -> None:
+    patch.setattr(erase, "_find_partitions", lambda *_: set())
+
+
+def a_redrive_delivers_nothing(patch: Patch) -> None:
+    patch.setattr(redrive, "carry_out", redrive.plan)
+
+
+def a_command_leaves_its_jobs_in_the_queue(patch: Patch) -> None:
+    patch.setattr(jobs, "carry_out", lambda *_: asyncio.sleep(0, 1))
+
+
+def the_proxy_acknowledges_what_it_has_not_stored(patch: Patch) -> None:
+    patch.setattr(ForwardedAppends, "append", lambda *_: asyncio.sleep(0, 0))
+
+
+def a_topic_skips_its_schema_check(patch: Patch) -> None:
+    patch.setattr(schema_rules, "derive", lambda _: None)
+
+
+def a_backup_keeps_an_object_with_an_erased_value(patch: Patch) -> None:
+    patch.setattr(Uploader, "matches", lambda *_: asyncio.sleep(0, True))
