@@ -2,6 +2,8 @@
 
     disk -> admin (booting) -> peers -> formation -> metadata -> replicas -> listeners (ready)
 
+Metadata of too low a feature level is raised before the other replicas open (`level_gate`).
+
 Shutdown runs in reverse: leaderships are transferred first, then the listeners close, then the
 logs. Clock, disk, threads and network are passed in (`environment`). Messages from other brokers
 arrive here as well (`net.peers.peers.Handler`) and are passed on to the `broker`, once it exists.
@@ -29,7 +31,6 @@ from quorate_broker.core.log.disk_layers.read_errors import ReadErrors
 from quorate_broker.core.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.core.log.errors import DataDirError, JournalError, UnreadableError
 from quorate_broker.core.log.vote_journal import StateJournal
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.core.metadata.membership.genesis import Genesis, Phase
 from quorate_broker.core.metadata.records import Member
@@ -38,7 +39,7 @@ from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.tls_ports import make_https
 from quorate_broker.interfaces.web import first_use
-from quorate_broker.node import listeners
+from quorate_broker.node import level_gate, listeners
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.features import Features
 from quorate_broker.node.peer_requests import PeerRequests
@@ -224,6 +225,7 @@ class Node:
     async def run(self) -> None:
         """Run the broker until it is asked to stop or cannot continue."""
         settings = self._settings
+        await self._refuse_older_cluster()
         self._datadir = await self._disks.call(self._open_datadir)
         self.dynamic_config.restore(await self._disks.call(self._read_config_cache))
         if self.dynamic_config.cluster.version:
@@ -258,6 +260,15 @@ class Node:
             )
             await self._stop.wait()
 
+    async def _refuse_older_cluster(self) -> None:
+        """Raise DataDirError, before the first write, if an older version runs this cluster."""
+        settings = self._settings
+        disk = self._timer.inner
+        stored = await self._disks.call(lambda: level_gate.read_outdated_cluster(disk, settings))
+        if stored is not None:
+            peers = self._environment.peers(Peer(settings.node_id, ""), self)
+            await level_gate.refuse_older_brokers(peers, stored)
+
     async def _prepare_peers(self) -> None:
         """Tell the peer connections who this broker is, and what it remembers of its cluster."""
         settings = self._settings
@@ -265,7 +276,10 @@ class Node:
         disk = self._environment.disk
         if datadir.trust is DirectoryTrust.CLONE and settings.clone_takeover_enable:
             await self._disks.call(datadir.release_clone)
-        known = await self._disks.call(lambda: cluster_memory.read(disk, datadir, settings))
+        node = datadir.copied or datadir.node
+        known = await self._disks.call(
+            lambda: cluster_memory.read(disk, datadir.path, node, settings)
+        )
         self._forming = Formation(settings, datadir, self._disks, self._random, known)
         me = Peer(datadir.node.node_id, datadir.node.incarnation)
         rpc = settings.rpc_advertised
@@ -330,6 +344,7 @@ class Node:
             if not self._memory.has_missed_start(self._datadir.node):
                 peering = await stack.enter_async_context(self._peering(tasks))
             was_copied = self._datadir.copied is not None
+            was_formed = self._forming.state.phase is Phase.FORMED
             genesis = await self._forming.run(
                 self._peers, self.features.amend_genesis, self.features.formation_waits
             )
@@ -341,16 +356,16 @@ class Node:
             member = await self._open_broker(genesis.voters if self._forming.is_founder else None)
             parts = member.parts
             peering = peering or await self._connect_with_history(parts, stack, tasks)
-            self._start_data_path(member, stack)
-            stack.callback(self._disconnect, peering)
-            for feature in self.features:
-                stack.push_async_callback(feature.close)
-            for name, work in (member.background_tasks() | self._watch_files(member)).items():
-                keeper = tasks.create_task(work, name=name)
-                stack.callback(keeper.cancel)
+            is_new = self._forming.is_founder and not was_formed
+            known = self._memory.known
+            gate = level_gate.LevelGate(parts.controller, self._peers, settings, known, is_new)
+            self._start_work(member, gate, peering, stack, tasks)
             await parts.controller.form(genesis, self._peers)
             ports = listeners.Listeners(stack, tasks, member) if self._environment.listens else None
+            await gate.check_members()
+            await self._authorization.follow(parts.controller)
             pod = await registration.register(parts, self._view.version)
+            await gate.raise_level()
             await self._record_start(parts)
             stack.callback(tasks.create_task(self._count_progress(parts)).cancel)
             if self.dynamic_config.needs_restart and await member.config_publisher.save():
@@ -363,7 +378,6 @@ class Node:
                 following = registration.watch_pod_info(parts, self._view.version, pod)
                 stack.callback(tasks.create_task(following, name="pod info").cancel)
             await self._wait_for_replicas_and_users(member)
-            await self._authorization.follow(parts.controller)
             parts.replica_manager.scheduler.await_first_leaders()
             if ports is not None:
                 await self._open_ports(member, ports)
@@ -377,6 +391,27 @@ class Node:
                 async with self._start_check.recording_stop(parts):
                     follow_ms = await member.hand_over(RESTARTS.hand_over_stall_ms)
                     await asyncio.sleep(follow_ms / 1000)
+
+    def _start_work(
+        self,
+        member: Broker,
+        gate: level_gate.LevelGate,
+        peering: asyncio.Task[None],
+        stack: contextlib.AsyncExitStack,
+        tasks: asyncio.TaskGroup,
+    ) -> None:
+        """Start the background tasks and the data path, which the gate may hold back. `stack` ends
+        them in reverse order, and closes the logs."""
+        stack.callback(self._close_data_path, member)
+        stack.push_async_callback(member.parts.replica_manager.close)
+        stack.push_async_callback(self._stop_group_commit, member)
+        stack.callback(self._disconnect, peering)
+        for feature in self.features:
+            stack.push_async_callback(feature.close)
+        opening = gate.run(functools.partial(self._start_data_path, member))
+        stack.callback(tasks.create_task(opening, name="level gate").cancel)
+        for name, work in (member.background_tasks() | self._watch_files(member)).items():
+            stack.callback(gate.start(tasks, name, work).cancel)
 
     def _watch_files(self, member: Broker) -> Tasks:
         if not self._environment.watches_files:
@@ -443,10 +478,6 @@ class Node:
         self._view.conditions.clear(Trouble.IS_CLONE)
 
     async def _count_progress(self, parts: BrokerComponents) -> None:
-        """Begins when the feature level allows the start to be recorded."""
-        image = parts.controller.image
-        await parts.controller.changes.until(lambda: image.feature_level >= records.RECORDED_STARTS)
-        await self._record_start(parts)
         start = self._start_check.history.last
         positions = LogPositions(parts.replica_manager, parts.peers.me)
         await self._progress.run(start, self._disks, lambda: self._memory.known.members, positions)
@@ -467,15 +498,17 @@ class Node:
         for feature in self.features:
             await feature.enter_cluster(self._collect_resources(), genesis)
 
-    def _start_data_path(self, member: Broker, stack: contextlib.AsyncExitStack) -> None:
-        """Start the native data path if possible, and make `stack` close the logs at shutdown."""
-        extension = member.extension
-        data_path = None if extension is None else member.start_data_path(extension)
-        if data_path is not None:
-            stack.callback(data_path.close)
-        stack.push_async_callback(member.parts.replica_manager.close)
-        if data_path is not None:
-            stack.push_async_callback(data_path.stop_group_commit)
+    def _start_data_path(self, member: Broker) -> None:
+        if member.extension is not None:
+            member.start_data_path(member.extension).review()
+
+    async def _stop_group_commit(self, member: Broker) -> None:
+        if member.data_path is not None:
+            await member.data_path.stop_group_commit()
+
+    def _close_data_path(self, member: Broker) -> None:
+        if member.data_path is not None:
+            member.data_path.close()
 
     def _make_sign_in(self) -> SignIn:
         """Create the authentication for the Admin API.
@@ -540,8 +573,8 @@ class Node:
         locked.
 
         On a full disk, the broker normally gets space by shrinking the ballast file, which it has
-        allocated for that purpose. This method is the fallback if the ballast is used up, or if an
-        older version created the directory without a ballast file.
+        allocated for that purpose. This method is the fallback if the ballast is used up, or if the
+        directory has no ballast file yet.
         """
         path = self._settings.data_dir
         lock = self._disk.lock(f"{path}/LOCK")

@@ -1,4 +1,4 @@
-"""The cluster's settings in its metadata, and the feature level from which on they are there."""
+"""The cluster's settings in its metadata."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import pytest
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.records import NEWER_SETTINGS
 from quorate_broker.core.metadata.state_machine import Defaults
 from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
@@ -42,70 +41,6 @@ def leader() -> Leader:
     made = Leader()
     made.register(records.FEATURE_LEVEL, 1, 2, 3)
     return made
-
-
-def test_a_cluster_starts_at_the_oldest_level_and_raises_it_when_every_broker_supports_it() -> None:
-    leader = Leader()
-    assert leader.image.feature_level == records.OLDEST
-    leader.register(records.FEATURE_LEVEL, 1, 2)
-    assert leader.image.feature_level == records.OLDEST
-    leader.register(records.FEATURE_LEVEL, 3)
-    assert leader.image.feature_level == records.FEATURE_LEVEL
-
-
-def test_a_level_that_is_raised_when_asked_waits_for_that_and_for_every_broker() -> None:
-    leader = Leader()
-    leader.register(records.FEATURE_LEVEL, 1, 2, raises=False)
-    leader.register(records.OLDEST, 3, raises=False)
-    code, why = leader.refused(commands.RaiseFeatureLevel(records.SETTINGS))
-    assert code == ErrorCode.INVALID_REQUEST
-    assert "broker 3 supports level 2 only" in why
-    leader.register(records.FEATURE_LEVEL, 3, raises=False)
-    assert leader.image.feature_level == records.OLDEST
-    leader.do(commands.RaiseFeatureLevel(records.SETTINGS))
-    assert leader.image.feature_level == records.SETTINGS
-    before = len(leader.log)
-    leader.do(commands.RaiseFeatureLevel(records.SETTINGS))
-    assert len(leader.log) == before
-
-
-def test_no_setting_is_written_before_every_broker_knows_such_records() -> None:
-    leader = Leader()
-    leader.register(records.FEATURE_LEVEL, 1, 2)
-    leader.register(records.OLDEST, 3)
-    code, why = leader.refused(commands.ChangeSettings(put={"num.partitions": "7"}))
-    assert code == ErrorCode.UNSUPPORTED_VERSION
-    assert "feature level 2" in why
-
-
-def test_a_leader_of_an_older_version_raises_nothing_that_it_does_not_know() -> None:
-    leader = Leader(knows=records.OLDEST)
-    leader.register(records.FEATURE_LEVEL, 1, 2, 3)
-    assert leader.image.feature_level == records.OLDEST
-
-
-def test_a_broker_of_an_older_version_is_no_member_any_more_behind_the_level(
-    leader: Leader,
-) -> None:
-    code, why = leader.refused(
-        commands.RegisterBroker(2, "disk-2", "h", 1, (), None, "1", records.OLDEST)
-    )
-    assert code == ErrorCode.UNSUPPORTED_VERSION
-    assert "supports level 2 only: upgrade it" in why
-
-
-def test_an_older_broker_reads_nothing_behind_the_level_that_it_does_not_know(
-    leader: Leader,
-) -> None:
-    leader.change(put={"num.partitions": "7"})
-    image = Image(knows=records.OLDEST)
-    for offset, record in enumerate(leader.log):
-        image.replay(HEADER, record, offset)
-    assert image.is_unsupported
-    assert image.settings_version == 0
-    restored = Image(knows=records.OLDEST)
-    restored.restore(leader.image.encode())
-    assert restored.is_unsupported
 
 
 def test_settings_are_put_and_removed_and_each_change_has_a_version(leader: Leader) -> None:
@@ -202,31 +137,3 @@ def test_new_defaults_of_topics_count_for_the_next_topic(leader: Leader) -> None
     leader.machine.configure(Defaults(5, 1))
     leader.do(commands.CreateTopics((commands.NewTopic("t"),)))
     assert len(leader.image.topics["t"].partitions) == 5
-
-
-@pytest.mark.parametrize(
-    ("name", "text"),
-    [("delete.topic.enable", "false"), ("log.retention.minutes", "-1"), ("log.roll.hours", "1")],
-)
-def test_a_setting_that_older_brokers_would_ignore_waits_for_them(name: str, text: str) -> None:
-    leader = Leader()
-    leader.register(NEWER_SETTINGS - 1, 1, 2, 3)
-    assert "needs feature level" in leader.change(put={name: text}).problems[name]
-    assert not leader.change(put={"delete.topic.enable": "true"}).problems
-    leader.register(NEWER_SETTINGS, 1, 2, 3)
-    assert not leader.change(put={name: text}).problems
-
-
-@pytest.mark.parametrize(
-    ("name", "text"),
-    [
-        ("group.share.delivery.count.limit", "25"),
-        ("group.share.record.lock.duration.ms", "43200000"),
-    ],
-)
-def test_a_value_above_the_maximum_of_older_brokers_waits_for_them(name: str, text: str) -> None:
-    leader = Leader()
-    leader.register(records.SHARE_JOBS - 1, 1, 2, 3)
-    assert "from feature level 16 on" in leader.change(put={name: text}).problems[name]
-    leader.register(records.SHARE_JOBS, 1, 2, 3)
-    assert not leader.change(put={name: text}).problems

@@ -7,7 +7,7 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.runtime.metadata.metadata_snapshots import MetadataSnapshots
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.harnesses.virtual_site import until
-from quorate_testkit.broker.simulation.whole.versions import NEWER, Version
+from quorate_testkit.broker.simulation.whole.versions import TOO_OLD
 
 
 def test_a_refused_rollback_takes_no_snapshot_of_the_metadata_that_it_cannot_read(monkeypatch):
@@ -24,7 +24,7 @@ def test_a_refused_rollback_takes_no_snapshot_of_the_metadata_that_it_cannot_rea
         await until(lambda: not machine.is_up)
         with monkeypatch.context() as patch:
             patch.setattr(MetadataSnapshots, "snapshot_if_due", snapshot_at_once)
-            machine.next_version = Version(NEWER.line, NEWER.level - 1)
+            machine.next_version = TOO_OLD
             machine.start()
             await until(lambda: not machine.is_up)
         await site.start()

@@ -105,11 +105,9 @@ class Refused(msgspec.Struct, frozen=True, tag="refused"):
 
 
 class Admitted(msgspec.Struct, frozen=True, tag="admitted"):
-    """The reply to `AdmitBroker`. The broker is a member of this cluster unless `stranded` is
-    set."""
+    """The reply to `AdmitBroker`. The broker is a member of this cluster."""
 
     cluster_id: str
-    stranded: int = 0
     """The number of partitions that prevent the admission, or 0 if the broker was admitted.
     Partitions can prevent the admission only if the broker runs on a copy of a member's disk.
     Admitting the copy would retire the original disk, and without that disk these partitions could
@@ -173,7 +171,7 @@ class AdmitBroker(msgspec.Struct, Command[Admitted], frozen=True, tag="admit-bro
 
     `incarnation` is the unique id of the new disk. `replace` allows the broker to replace the disk
     that is registered for this node id. The sender sets `replace` after checking that no connected
-    broker uses the old disk. Only older versions set `has_copy`, for a copy of the old disk.
+    broker uses the old disk.
     """
 
     node_id: int
@@ -182,7 +180,6 @@ class AdmitBroker(msgspec.Struct, Command[Admitted], frozen=True, tag="admit-bro
     rpc_port: int
     feature_level: int
     replace: bool = False
-    has_copy: bool = False
 
 
 class DrainBroker(msgspec.Struct, Command[Done], frozen=True, tag="drain-broker"):

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import hashlib
 
-from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Image
 
 FIRST_DISTANT = 1 << 50
@@ -22,11 +21,6 @@ RECOVERY_GAP = 100_000_000
 """More ids than the records that a recovery loses can have allocated, and far below `RECENT`."""
 WAY_BACK_IDS = range(0x5157 << 48, 0x5158 << 48)
 """No cluster allocates these ids, so they identify the batches that were written back to Kafka."""
-
-
-def lowest(image: Image) -> int:
-    """Return the lowest id that a broker may still give to a producer."""
-    return FIRST_DISTANT if image.feature_level >= records.MIRRORING else 0
 
 
 def may_be_shared(image: Image, producer_id: int) -> bool:
@@ -42,7 +36,7 @@ def is_own(image: Image, producer_id: int) -> bool:
 
 def next_block(image: Image) -> int:
     """Return the first id of the next block."""
-    if image.next_producer_id >= lowest(image):
+    if image.next_producer_id >= FIRST_DISTANT:
         return image.next_producer_id
     return FIRST_DISTANT + _hash(image.cluster_id) % SPREAD
 

@@ -7,8 +7,9 @@ Each record type belongs to a feature level, and `FEATURE_LEVEL` is the highest 
 version supports. A cluster writes a record only if every broker supports the record's level. Each
 broker registers the level that it supports. When all brokers support the next level, the cluster
 leader (Kafka's controller) writes `FeatureLevelRaised`. The setting `feature.level.raise`
-determines whether the leader does so immediately or on request. A cluster is formed at the level
-`OLDEST`, since no broker is registered at that point.
+determines whether the leader does so immediately or on request. A cluster is formed at
+`LOWEST_SERVING_LEVEL`, which all its founders support. Stored metadata may have a lower level; see
+`membership.upgrade_window`.
 
     level 1   clusters, brokers, topics, producer ids
     level 2   brokers join, leave and are replaced; partitions move; topics' configurations change
@@ -41,6 +42,7 @@ from quorate_broker.core.wire import batch
 FEATURE_LEVEL = 16
 LOWEST_SERVING_LEVEL = 16
 """The lowest level at which a broker serves, which is the highest level of the previous release."""
+PREVIOUS_RELEASE = "0.7"
 OLDEST = 2
 """The lowest level of stored metadata that a broker can open."""
 MOVING = 2

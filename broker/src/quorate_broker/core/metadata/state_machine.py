@@ -18,7 +18,7 @@ from collections.abc import Callable
 
 from quorate_broker.core.metadata import commands, producer_ids, records
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.membership import members, recoveries, starts
+from quorate_broker.core.metadata.membership import members, recoveries, starts, upgrade_window
 from quorate_broker.core.metadata.replicas import reassignment, rebalancing
 from quorate_broker.core.metadata.security import acls, client_quotas, credentials, sessions, users
 from quorate_broker.core.metadata.settings import (
@@ -57,11 +57,10 @@ _MOVING = (
     | commands.EndFilling
     | commands.ChangeTopicConfigs
 )
-_GATED_BY_FEATURE_LEVEL = (
+_ADMINISTRATION = (
     _MOVING
     | commands.RetireLostDisks
     | commands.ChangeSettings
-    | commands.RaiseFeatureLevel
     | commands.UpdateFeatures
     | commands.ChangeGroupConfigs
     | commands.ChangeClientMetrics
@@ -136,8 +135,16 @@ class ClusterStateMachine:
                 return self._form(command)
             case commands.RegisterBroker():
                 return members.register(self.image, command)
+        if not self.image.cluster_id:
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster is not formed yet")
+        if isinstance(command, commands.RaiseFeatureLevel):
+            return members.raise_level(self.image, command)
+        upgrade_window.refuse_change(self.image.feature_level)
+        return self._decide_change(command)
+
+    def _decide_change(self, command: object) -> Decision:
+        match command:
             case commands.RecordStart():
-                self._require(records.RECORDED_STARTS)
                 return starts.record(self.image, command)
             case commands.CreateTopics():
                 return self._topics.create(command)
@@ -149,48 +156,36 @@ class ClusterStateMachine:
             case commands.AllocateProducerIds():
                 return self._allocate()
             case commands.ClaimStore():
-                self._require(records.STORE_OWNER)
                 return store_claim.replace_claim(self.image, command)
             case commands.ChangeMirror():
-                self._require(records.MIRRORING)
                 return mirrored_topics.change(self.image, command)
-        assert isinstance(command, _GATED_BY_FEATURE_LEVEL), f"not a metadata command: {command!r}"
-        return self._decide_gated(command)
+        assert isinstance(command, _ADMINISTRATION), f"not a metadata command: {command!r}"
+        return self._decide_administration(command)
 
-    def _decide_gated(self, command: _GATED_BY_FEATURE_LEVEL) -> Decision:
-        self._require(records.MOVING)
+    def _decide_administration(self, command: _ADMINISTRATION) -> Decision:
         match command:
             case commands.ChangeSettings():
-                self._require(records.SETTINGS)
                 return cluster_settings.change(self.image, command)
-            case commands.RaiseFeatureLevel():
-                return members.raise_level(self.image, command)
             case commands.UpdateFeatures():
-                self._require(records.KAFKA_API)
                 return features.update(self.image, command)
             case commands.ChangeGroupConfigs():
-                self._require(records.KAFKA_API)
                 return group_configs.configure(self.image, command)
             case commands.ChangeClientMetrics():
-                self._require(records.CLIENT_METRICS)
                 return client_metrics.configure(self.image, command)
             case commands.RetireLostDisks():
                 return members.retire_lost_disks(self.image, command)
             case commands.RestoreTopic():
-                self._require(records.STORAGE_CARE)
                 return deleted_topics.restore(self.image, command)
             case commands.PurgeTopics():
-                self._require(records.STORAGE_CARE)
                 return deleted_topics.purge(self.image, command)
         if isinstance(command, commands.SecurityCommand):
             return self._decide_security(command)
         return self._decide_moving(command)
 
     def _decide_security(self, command: commands.SecurityCommand) -> Decision:
-        self._require(records.SECURITY)
         match command:
             case commands.CreateAcls():
-                return acls.create(self.image.acls, command, self.image.feature_level)
+                return acls.create(self.image.acls, command)
             case commands.DeleteAcls():
                 return acls.delete(self.image.acls, command)
             case commands.AlterClientQuotas():
@@ -200,7 +195,6 @@ class ClusterStateMachine:
             case commands.AlterUsers():
                 return users.alter(self.image, command)
             case commands.OpenSession() | commands.EndSession():
-                self._require(records.DASHBOARD_SESSIONS)
                 return sessions.change(self.image.sessions, command), commands.Done()
 
     def _decide_moving(self, command: _MOVING) -> Decision:
@@ -223,7 +217,6 @@ class ClusterStateMachine:
             ):
                 return self._decide_replicas(command)
             case commands.Rebalance():
-                self._require(records.FILLING)
                 return rebalancing.rebalance(self.image, command.node_ids)
             case commands.EndFilling():
                 return rebalancing.end_filling(self.image, command.node_ids), commands.Done()
@@ -241,23 +234,16 @@ class ClusterStateMachine:
             case commands.ReassignPartitions():
                 return reassignment.reassign(self.image, command)
             case commands.RequestFactor():
-                self._require(records.PLANNED_RESIZING)
                 return reassignment.request_factor(self.image, command)
             case commands.SettlePartitions():
                 return reassignment.settle(self.image, command)
             case commands.RecordRecoveries():
-                self._require(records.RECORDED_RECOVERIES)
                 return recoveries.record(self.image, command)
-
-    def _require(self, level: int) -> None:
-        if not self.image.cluster_id:
-            raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster is not formed yet")
-        require(self.image, level)
 
     def _form(self, command: commands.FormCluster) -> Decision:
         if self.image.cluster_id:
             return [], commands.Done()
-        level = min(records.LOWEST_SERVING_LEVEL, self.image.knows)
+        level = records.LOWEST_SERVING_LEVEL
         formed = records.ClusterFormed(command.cluster_id, command.voters, level, defaults.LATEST)
         return [formed], commands.Done()
 

@@ -30,7 +30,7 @@ from msgspec.structs import replace
 
 from quorate_broker.core.log.datadir import DataDir, make_start_id
 from quorate_broker.core.log.disk import Disk
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.conditions import Condition, Trouble
 from quorate_broker.core.metadata.membership.starts import History
 from quorate_broker.core.metadata.records import Member, Start
@@ -195,8 +195,7 @@ class StartCheck:
         return self.demote is None
 
     async def record(self, parts: BrokerComponents) -> bool:
-        """Record this start, if the feature level allows that. Returns False if the directory is
-        doubtful."""
+        """Record this start. Returns False if the directory is doubtful."""
         self._is_established = await self._record(parts) and self.demote is None
         self._introduce()
         return self._is_established
@@ -212,8 +211,6 @@ class StartCheck:
             await controller.changes.until(lambda: controller.caught_up)
             if not await self._verify(parts, recorded := find_recorded()):
                 return False
-            if controller.image.feature_level < records.RECORDED_STARTS:
-                return True
             if not self._is_counted:
                 await self._add_start(parts, self._datadir.start_id)
                 self._is_counted = True
@@ -239,9 +236,7 @@ class StartCheck:
     async def _record_stop(self, parts: BrokerComponents) -> None:
         controller = parts.controller
         me = parts.peers.me
-        if controller.image.feature_level < records.RECORDED_STARTS or not controller.caught_up:
-            return
-        if self.demote is not None or len(controller.members) == 1:
+        if not controller.caught_up or self.demote is not None or len(controller.members) == 1:
             return
         with contextlib.suppress(KafkaError, OSError):
             await self._add_start(parts, make_start_id(str(new_uuid(parts.random))))
@@ -266,10 +261,8 @@ class StartCheck:
             return True
         if recorded is None or not self.history.has(recorded):
             log.warning(
-                "%s may lack records: the cluster has recorded none of its starts, which needs "
-                "feature level %d. %s",
+                "%s may lack records: the cluster has recorded none of its starts. %s",
                 self._datadir.path,
-                records.RECORDED_STARTS,
                 ADVICE,
             )
             self.demote = self.demote or self._datadir.reject_copy

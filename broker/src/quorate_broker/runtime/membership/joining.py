@@ -17,6 +17,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate_broker.core.metadata import commands
+from quorate_broker.core.metadata.membership import members, upgrade_window
 from quorate_broker.core.metadata.membership.genesis import RequestJoin, SeedState
 from quorate_broker.core.metadata.records import Member, known
 from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
@@ -28,6 +29,10 @@ METHOD = "join"
 TIMEOUT_MS = 12_000
 """The timeout of a join request. It must exceed the time that the receiving member may spend
 forwarding the request to the cluster leader."""
+BELOW_SERVING_LEVEL = (
+    f"the cluster is below feature level {upgrade_window.LOWEST}, so this version does not join "
+    f"it. {upgrade_window.UPGRADE_STEPS}"
+)
 
 
 class JoinRequest(msgspec.Struct, frozen=True):
@@ -39,8 +44,6 @@ class JoinRequest(msgspec.Struct, frozen=True):
     rpc_port: int
     feature_level: int
     forwarded: bool = False
-    has_copy: bool = False
-    """Set by older versions that have started from a copy of their data directory."""
 
 
 async def request_admission(
@@ -60,6 +63,8 @@ async def request_admission(
     reason = ""
     for node_id in step.members:
         try:
+            if not await _has_serving_level(peers, node_id):
+                return BELOW_SERVING_LEVEL
             answer = await peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
         except (PeerLost, TimeoutError, KafkaError) as error:
             reason = f"the join request to broker {node_id} failed: {error}"
@@ -69,6 +74,22 @@ async def request_admission(
             return admitted
         reason = f"broker {node_id} belongs to another cluster, {admitted.cluster_id}"
     return reason
+
+
+async def _has_serving_level(peers: Peers, node_id: int) -> bool:
+    """Whether a member's cluster has reached the lowest level at which this broker serves.
+
+    No request returns the level, so this function sends a join request that every cluster refuses.
+    The request has too low a level and an invalid broker id, and the leader checks the level first.
+    """
+    trial = JoinRequest(members.FIRST_ID - 1, "", "", 0, upgrade_window.LOWEST - 1)
+    try:
+        await peers.request(node_id, METHOD, msgspec.msgpack.encode(trial), timeout_ms=TIMEOUT_MS)
+    except KafkaError as error:
+        if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.INVALID_REQUEST):
+            raise
+        return error.code == ErrorCode.UNSUPPORTED_VERSION
+    return False
 
 
 async def serve(parts: BrokerComponents, body: bytes) -> bytes:
@@ -86,7 +107,6 @@ async def serve(parts: BrokerComponents, body: bytes) -> bytes:
         asked.rpc_port,
         asked.feature_level,
         replace=not _is_connected(parts, controller.image.member(asked.node_id)),
-        has_copy=asked.has_copy,
     )
     return msgspec.msgpack.encode(await controller.command(command, parts.peers))
 

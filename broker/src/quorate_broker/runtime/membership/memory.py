@@ -17,7 +17,7 @@ import logging
 import msgspec
 
 from quorate_broker.core.log import checked_file
-from quorate_broker.core.log.datadir import DataDir, NodeFile
+from quorate_broker.core.log.datadir import NodeFile
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.starts import Timeline
@@ -41,16 +41,17 @@ class KnownCluster(msgspec.Struct, frozen=True):
     seeds: dict[int, Address] = {}
     """The setting `seeds` at the time when the addresses were stored."""
     timeline: Timeline = Timeline()
+    feature_level: int = 0
+    """A level that the cluster has reached. It spares a starting broker a search in its log."""
 
 
 _DECODER = msgspec.json.Decoder(KnownCluster)
 
 
-def read(disk: Disk, datadir: DataDir, settings: config.Settings) -> KnownCluster:
+def read(disk: Disk, path: str, node: NodeFile, settings: config.Settings) -> KnownCluster:
     """Returns the part of the file that applies to this disk and these settings. Blocking."""
-    node = datadir.copied or datadir.node
     seeds = list_seeds(settings)
-    known = checked_file.read(disk, datadir.path, NAME, _DECODER) or KnownCluster()
+    known = checked_file.read(disk, path, NAME, _DECODER) or KnownCluster()
     if (node.cluster_id or settings.cluster_id) not in ("", known.cluster_id):
         known = KnownCluster()
     is_only_member = known.members == (node.node_id,)
@@ -62,8 +63,8 @@ def read(disk: Disk, datadir: DataDir, settings: config.Settings) -> KnownCluste
     others = (known.seeds.keys() & seeds.keys()) - {node.node_id}
     has_moved = any(seeds[one] != known.seeds[one] for one in others)
     addresses = {} if has_moved else known.addresses
-    return KnownCluster(
-        known.cluster_id, node.incarnation, known.members, addresses, seeds, timeline
+    return msgspec.structs.replace(
+        known, incarnation=node.incarnation, addresses=addresses, seeds=seeds, timeline=timeline
     )
 
 
@@ -92,13 +93,15 @@ class ClusterMemory:
             self._starts = image.starts
             timeline = timeline.with_starts(image.starts, offset)
         members = tuple(sorted(one.node_id for one in image.members))
-        if len(members) > 1 or members != self.known.members:
+        level = max(image.feature_level, self.known.feature_level)
+        if len(members) > 1 or (members, level) != (self.known.members, self.known.feature_level):
             self._is_changed.set()
         self.known = msgspec.structs.replace(
             self.known,
             cluster_id=image.cluster_id,
             members=members,
             timeline=Timeline(offset, timeline.starts),
+            feature_level=level,
         )
         self._peers.set_timeline(self.known.timeline)
         return True

@@ -11,6 +11,7 @@ import logging
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import BrokerRegistration
+from quorate_broker.core.metadata.membership import members
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.membership import pod_info
 from quorate_broker.shared import config
@@ -23,7 +24,8 @@ POD_INFO_INTERVAL_S = 1.0
 
 
 async def register(parts: BrokerComponents, version: str) -> pod_info.PodInfo:
-    """Retry until the committed metadata holds this broker's registration.
+    """Retry until the committed metadata holds this broker's registration, and the feature level
+    that the registration allows.
 
     Returns the pod's information that was registered. The files may have changed since.
     """
@@ -32,7 +34,10 @@ async def register(parts: BrokerComponents, version: str) -> pod_info.PodInfo:
     def is_registered() -> bool:
         known = controller.image.brokers.get(parts.settings.node_id)
         mine = _build_registration(parts, version, pod, known)
-        return controller.caught_up and known is not None and _is_registered(mine, known)
+        image = controller.image
+        can_raise = mine.raises and members.common_level(image, image.brokers) > image.feature_level
+        is_known = known is not None and _is_registered(mine, known)
+        return controller.caught_up and is_known and not can_raise
 
     while True:
         pod = pod_info.read(parts.settings.pod_info_dir)

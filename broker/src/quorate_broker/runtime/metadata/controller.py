@@ -22,14 +22,13 @@ from typing import TypeVar, cast
 
 import msgspec
 
-from quorate_broker.core.metadata import commands, producer_ids, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.membership import members, voters
+from quorate_broker.core.metadata.membership import upgrade_window, voters
 from quorate_broker.core.metadata.membership.genesis import Genesis
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.security import acls
-from quorate_broker.core.metadata.state_machine import ClusterStateMachine, Defaults, require
-from quorate_broker.core.metadata.topics import schema_rules
+from quorate_broker.core.metadata.state_machine import ClusterStateMachine, Defaults
 from quorate_broker.core.metadata.topics.topics import always_up
 from quorate_broker.core.partition.hosted import Follower, Host, replay_all
 from quorate_broker.core.partition.partition import Partition
@@ -189,8 +188,9 @@ class Controller:
         know which records are committed. After the call, the broker also opens replicas whose
         assignment is not committed yet.
         """
-        self.is_surveyed = True
         image = self.read_whole_log()
+        upgrade_window.refuse_recovery(image.feature_level)
+        self.is_surveyed = True
         if image.version > max(self.image.version, self._ahead.version):
             self._ahead = image
             self._applied()
@@ -254,8 +254,6 @@ class Controller:
 
     async def _run(self, command: commands.AnyCommand) -> commands.Reply:
         deadline = self._clock.monotonic_ms() + TIMEOUT_MS
-        self._check_supported(command)
-        schema_rules.check_command(command, self.image.feature_level)
         command = self._complete(command)
         known = self._list_topics(command) if isinstance(command, commands.DeleteTopics) else ()
         selected = (
@@ -290,30 +288,6 @@ class Controller:
     def _list_topics(self, command: commands.DeleteTopics) -> Collection[str]:
         """The names of the topics that exist, and their ids if the command has ids."""
         return {*self.image.topics, *map(str, self.image.topics_by_id if command.ids else ())}
-
-    def _check_supported(self, command: commands.AnyCommand) -> None:
-        """Raise KafkaError if a command needs a higher feature level than the cluster has. A leader
-        of an older version would reject that command."""
-        if isinstance(command, commands.SecurityCommand):
-            require(self.image, records.SECURITY)
-        match command:
-            case commands.ChangeSettings():
-                require(self.image, records.SETTINGS)
-            case commands.Rebalance():
-                require(self.image, records.FILLING)
-            case commands.UpdateFeatures():
-                require(self.image, records.KAFKA_API)
-            case commands.RestoreTopic() | commands.PurgeTopics():
-                require(self.image, records.STORAGE_CARE)
-            case commands.AlterCredentials() if command.first_groups:
-                require(self.image, records.USER_GROUPS)
-            case commands.OpenSession() | commands.EndSession():
-                require(self.image, records.DASHBOARD_SESSIONS)
-            case commands.CreateAcls():
-                new = (one for one in command.acls if one not in self.image.acls)
-                acls.check_level(new, self.image.feature_level)
-            case commands.RaiseFeatureLevel():
-                members.raise_level(self.image, command)
 
     def _complete(self, command: commands.AnyCommand) -> commands.AnyCommand:
         """Fill in the command's timestamp or request id, so that all retries use the same value."""
@@ -358,7 +332,7 @@ class Controller:
         """Return the next producer id from this broker's block of ids. The cluster leader
         allocates a new block if needed."""
         async with self._producer_lock:
-            if not self._producer_ids or self._producer_ids[0] < producer_ids.lowest(self.image):
+            if not self._producer_ids:
                 reply = await self.command(commands.AllocateProducerIds())
                 self._producer_ids = range(reply.first, reply.first + reply.count)
             first = self._producer_ids[0]

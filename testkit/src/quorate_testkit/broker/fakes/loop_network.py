@@ -101,6 +101,9 @@ class End:
     def remove(self, node_id: int) -> None:
         pass
 
+    async def greet(self, node_id: int, address: tuple[str, int]) -> None:
+        """Nobody answers, because no node of this network has an older version."""
+
     def list_addresses(self) -> dict[int, tuple[str, int]]:
         return {}
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 import random
 from typing import cast
 
+import msgspec
+
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.records import Member
@@ -48,6 +50,15 @@ class ClusterLeader:
         assert ticket == 7
         check_reply(command, reply)
         return cast(commands.Reply, reply)
+
+    def open_stored(self, level: int, *registered: Member) -> None:
+        """Begins with the metadata of a release that has this feature level."""
+        stored: list[records.MetadataRecord] = [records.ClusterFormed("c1", VOTERS, level)]
+        for node_id, disk in map(msgspec.structs.astuple, registered):
+            stored.append(records.BrokerRegistered(node_id, disk, "h", 1, (), None, "0", level))
+        for record in map(records.to_batch_record, stored):
+            self.machine.replay(HEADER, record, len(self.log))
+            self.log.append(record)
 
     def refusal(self, command: commands.AnyCommand) -> commands.Refused:
         """The error of a command that is rejected and must write nothing."""

@@ -74,7 +74,7 @@ TROUBLES = {
         "disk: no room",
         "filled",
         "downgraded",
-        "line of version 1",
+        "feature level raised",
         "records deleted",
         "begins later",
         "misread",

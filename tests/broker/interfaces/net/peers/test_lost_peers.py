@@ -19,7 +19,7 @@ import pytest
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.interfaces.net.peers import dialer, mesh, rpc
 from quorate_broker.interfaces.net.peers.acceptor import HANDSHAKE_TIMEOUT_MS
-from quorate_broker.interfaces.net.peers.handshake import BULK_HEARTBEATS_SINCE, Hello, Welcome
+from quorate_broker.interfaces.net.peers.handshake import VERSION, Hello, Welcome
 from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.interfaces.net.peers.peer_connections import ALIVE_TIMEOUT_MS, IDLE_TIMEOUT_MS
@@ -99,7 +99,6 @@ class MeshHarness:
         self.peers.cluster_id = "c1"
         self.dialled: asyncio.Queue[tuple[str, Line]] = asyncio.Queue()
         self.boot = "first"
-        self.version = 1
         self.writers: list[asyncio.StreamWriter] = []
 
     async def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -110,7 +109,7 @@ class MeshHarness:
         if frame is None:
             return
         hello = msgspec.msgpack.decode(frame.head, type=Hello)
-        line.send(Kind.WELCOME, Welcome(self.version, "c1", 2, TWO.incarnation, None, self.boot))
+        line.send(Kind.WELCOME, Welcome(VERSION, "c1", 2, TWO.incarnation, None, self.boot))
         self.dialled.put_nowait((hello.line, line))
 
     async def call(self, purpose: str = "control", greet: bool = True) -> Line:
@@ -118,7 +117,9 @@ class MeshHarness:
         line = Line(*await asyncio.open_connection("127.0.0.1", self.port))
         self.writers.append(line.writer)
         if greet:
-            line.send(Kind.HELLO, Hello(1, 1, "c1", 2, TWO.incarnation, purpose, self.boot))
+            line.send(
+                Kind.HELLO, Hello(VERSION, VERSION, "c1", 2, TWO.incarnation, purpose, self.boot)
+            )
             frame = await line.frame()
             assert frame is not None
             assert frame.kind is Kind.WELCOME
@@ -187,7 +188,6 @@ async def test_a_link_closes_if_its_records_are_stuck_but_not_if_they_are_slow(
 
     monkeypatch.setattr(mesh, "CHECK_INTERVAL_S", 3_600)  # only the test's own checks count
     async with started() as harness:
-        harness.version = BULK_HEARTBEATS_SINCE
         await harness.lines()
         await harness.until(lambda: "connected" in harness.handler.events)
         control, bulk = await harness.call(), await harness.call("bulk")

@@ -251,31 +251,6 @@ async def test_messages_that_shared_a_frame_arrive_one_by_one_and_in_order() -> 
         assert [await two.notes.raft.get() for _ in many] == [(one.me, *sent) for sent in many]
 
 
-@pytest.mark.parametrize("older", [0, 1])
-async def test_a_connection_uses_the_older_version_of_its_ends(older: int) -> None:
-    async with prepared() as (one, two):
-        (one, two)[older].mesh.limit_version(1)
-        one.knows(two)
-        await one.notes.connected.get()
-        for group, message in MESSAGES:
-            one.mesh.send(two.me, group, message)
-        assert [await two.notes.raft.get() for _ in MESSAGES] == [(one.me, *m) for m in MESSAGES]
-        lines = [*one.mesh._registry.connections(), *two.mesh._registry.connections()]
-        assert {line.version for _, line in lines if line.peer is not None} == {1}
-
-
-async def test_a_shared_frame_on_a_version_1_connection_closes_it() -> None:
-    async with prepared() as (one, two):
-        two.mesh.limit_version(1)
-        one.knows(two)
-        await one.notes.connected.get()
-        for _, line in one.mesh._registry.connections():
-            line.version = 2
-        one.mesh.send(two.me, *MESSAGES[0])
-        assert await one.notes.lost.get() == two.me.node_id
-        await one.notes.connected.get()  # it connects again: no handshake is unfinished at the end
-
-
 def test_a_handshake_of_a_newer_version_is_accepted() -> None:
     """It may have unknown fields, and offer unknown versions."""
     newer = {
@@ -292,7 +267,9 @@ def test_a_handshake_of_a_newer_version_is_accepted() -> None:
     assert (welcome.refused, welcome.version) == (None, handshake.VERSION)
 
 
-def test_an_unsupported_version_is_refused_with_the_supported_ones() -> None:
-    hello = handshake.Hello(7, 9, "c1", 2, "disk-2", "control")
+@pytest.mark.parametrize(("lowest", "highest"), [(1, 3), (7, 9)])
+def test_an_unsupported_version_is_refused_with_the_supported_ones(lowest: int, highest: int):
+    hello = handshake.Hello(lowest, highest, "c1", 2, "disk-2", "control")
     welcome = handshake.LocalPeer(Peer(1, "disk-1"), "boot", "c1").welcome(hello)
-    assert welcome.refused == "protocol versions 7-9 are not supported; this broker supports 1-4"
+    offered = f"protocol versions {lowest}-{highest}"
+    assert welcome.refused == f"{offered} are not supported; this broker supports 4-4"

@@ -113,7 +113,7 @@ def test_the_number_of_unfinished_frames_is_limited(monkeypatch):
 def carry_for_a_while(bytes_per_s: int, estimate: int) -> Pace:
     meter = LinkMeter()
     samples = ((TcpProgress(estimate, bytes_per_s * ms // 1000), ms) for ms in range(0, 5_000, 100))
-    return [meter.choose_pace(progress, True, ms) for progress, ms in samples][-1]
+    return [meter.choose_pace(progress, ms) for progress, ms in samples][-1]
 
 
 def test_the_sizes_follow_the_speed_of_the_link():

@@ -32,6 +32,7 @@ from collections.abc import Mapping
 
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
+from quorate_broker.core.metadata.membership import upgrade_window
 from quorate_broker.core.metadata.membership.registration import BrokerRegistration, to_registration
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.replicas import rebalancing
@@ -69,6 +70,9 @@ def register(image: Image, command: commands.RegisterBroker) -> Decision:
     level = common_level(image, image.brokers | {broker.node_id: broker})
     if command.raises and level > image.feature_level:
         written.append(records.FeatureLevelRaised(level))
+    elif not image.brokers and image.feature_level < upgrade_window.LOWEST <= broker.feature_level:
+        # The metadata comes from a backup, so no older version has run this cluster.
+        written.append(records.FeatureLevelRaised(upgrade_window.LOWEST))
     return written, commands.Done()
 
 
@@ -81,9 +85,15 @@ def common_level(image: Image, known: Mapping[int, BrokerRegistration]) -> int:
 
 
 def raise_level(image: Image, command: commands.RaiseFeatureLevel) -> Decision:
-    """Raise the cluster's feature level on request; it cannot be lowered."""
+    """Raise the cluster's feature level on request; it cannot be lowered.
+
+    The lowest serving level needs no support of absent members, since nobody serves without it.
+    """
     if command.level <= image.feature_level:
         return [], commands.Done()
+    if command.level == upgrade_window.LOWEST:
+        return [records.FeatureLevelRaised(command.level)], commands.Done()
+    upgrade_window.refuse_change(image.feature_level)
     for member in image.members:
         broker = image.brokers.get(member.node_id)
         if broker is None or broker.feature_level < command.level:
@@ -144,9 +154,6 @@ def admit(image: Image, command: commands.AdmitBroker) -> Decision:
             f"broker {old.node_id} is connected with another disk (incarnation "
             f"{old.incarnation}): stop it first, or give this broker a different id",
         )
-    stranded = _count_dependent_partitions(image, old) if command.has_copy else 0
-    if stranded:
-        return [], commands.Admitted(image.cluster_id, stranded)
     replaced = records.BrokerReplaced(old.node_id, old.incarnation, command.incarnation, *where)
     return [replaced], welcome
 
@@ -191,12 +198,6 @@ def drain(image: Image, command: commands.DrainBroker) -> Decision:
 def plan_departure(image: Image, command: commands.PlanDeparture) -> Decision:
     """Announce a broker's removal, change its time to linger, or end the plan."""
     node_id = command.node_id
-    if image.feature_level < records.PLANNED_DEPARTURES:
-        raise KafkaError(
-            ErrorCode.UNSUPPORTED_VERSION,
-            f"a planned departure needs feature level {records.PLANNED_DEPARTURES}, and the "
-            f"cluster is at level {image.feature_level}: upgrade all brokers",
-        )
     if node_id in image.departed or image.departures.get(node_id) == command.linger_ms:
         return [], commands.Done()
     if image.member(node_id) is None:
@@ -211,7 +212,7 @@ def list_announced(image: Image) -> list[int]:
 
 def _start_filling(image: Image, node_id: int) -> list[records.MetadataRecord]:
     """Returns the record that starts moving replicas to a new broker, if there are topics."""
-    if image.feature_level < records.FILLING or not image.topics:
+    if not image.topics:
         return []
     return [rebalancing.begin_filling(node_id)]
 
@@ -262,15 +263,6 @@ def maintain(image: Image, command: commands.MaintainBroker) -> Decision:
 def count_replicas(image: Image, member: Member) -> int:
     """Count the member's replicas, including those that a reassignment is still adding."""
     return sum(member in one.holders for topic in image.topics.values() for one in topic.partitions)
-
-
-def _count_dependent_partitions(image: Image, member: Member) -> int:
-    """The number of partitions that have no majority without this member."""
-    return sum(
-        member in partition.voters and len(partition.voters) <= 2
-        for topic in image.topics.values()
-        for partition in topic.partitions
-    )
 
 
 def retire_lost_disks(image: Image, command: commands.RetireLostDisks) -> Decision:

@@ -6,11 +6,9 @@ may be retried after its reply was lost. Read next: `security.acls`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from quorate_broker.core.metadata import commands, records, snapshot
 from quorate_broker.core.security.acl_index import AclIndex
-from quorate_broker.core.security.acls import MAX_ACLS, Acl, Permission, problem_of
+from quorate_broker.core.security.acls import MAX_ACLS, Acl, problem_of
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -20,35 +18,15 @@ MAX_FILTERS = 1_000
 """The maximum number of filters in one request."""
 
 
-def create(known: AclIndex, command: commands.CreateAcls, feature_level: int) -> Decision:
+def create(known: AclIndex, command: commands.CreateAcls) -> Decision:
     """Creates all requested ACLs, or raises KafkaError and creates none."""
     for acl in command.acls:
         if (problem := problem_of(acl)) is not None:
             raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     new = tuple(acl for acl in dict.fromkeys(command.acls) if acl not in known)
     check_count(len(known), len(new))
-    check_level(new, feature_level)
-    if feature_level >= records.KAFKA_4_4:
-        new += tuple(sorted(known.inactive.intersection(command.acls)))
+    new += tuple(sorted(known.inactive.intersection(command.acls)))
     return ([records.AclsCreated(new)] if new else []), commands.Done()
-
-
-def check_level(new: Iterable[Acl], feature_level: int) -> None:
-    """Raises KafkaError for an address range or a denial that older brokers would ignore."""
-    for acl in new:
-        if acl.has_range:
-            require_level(f"The address range {acl.host}", records.KAFKA_4_4, feature_level)
-        if acl.names_group and acl.permission is Permission.DENY:
-            require_level(f"A denial for {acl.principal}", records.USER_GROUPS, feature_level)
-
-
-def require_level(what: str, needed: int, feature_level: int) -> None:
-    if feature_level < needed:
-        raise KafkaError(
-            ErrorCode.UNSUPPORTED_VERSION,
-            f"{what} requires feature level {needed}, but the cluster is at level "
-            f"{feature_level}. Upgrade all brokers, and raise the level.",
-        )
 
 
 def check_count(known: int, more: int) -> None:

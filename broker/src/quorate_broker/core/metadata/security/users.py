@@ -143,10 +143,7 @@ class _Batch:
                 continue
             if change.name not in present:
                 count += 1
-            if self._image.feature_level < records.USER_MANAGERS:
-                message = f"managed_by requires feature level {records.USER_MANAGERS}"
-                self.errors[change.name] = KafkaError(ErrorCode.UNSUPPORTED_VERSION, message)
-            elif len(change.name + manager) > MAX_MANAGER_LENGTH or count > MAX_MANAGED_USERS:
+            if len(change.name + manager) > MAX_MANAGER_LENGTH or count > MAX_MANAGED_USERS:
                 message = (
                     f"name and managed_by can have {MAX_MANAGER_LENGTH} characters together, and"
                     f" {MAX_MANAGED_USERS} users can have managed_by"
@@ -165,7 +162,7 @@ class _Batch:
             after = tuple(sorted({*(change.groups or ())}))
             more = max(0, len(after) - len(before))  # a later step may still refuse a removal
             try:
-                _check_groups(change, self._image.feature_level, count + more if more else 0)
+                _check_groups(change, count + more if more else 0)
             except KafkaError as error:
                 self.errors[change.name] = error
                 continue
@@ -193,7 +190,6 @@ class _Batch:
             try:
                 _check_acls(change.name, new)
                 acls.check_count(count - len(gone), len(new))
-                acls.check_level(new, self._image.feature_level)
             except KafkaError as error:
                 self.errors[change.name] = error
                 continue
@@ -217,11 +213,10 @@ def _is_deletion(change: UserChange) -> bool:
     return (change.credentials, change.acls, change.quotas) == ((), (), {}) and not change.groups
 
 
-def _check_groups(change: UserChange, feature_level: int, memberships: int) -> None:
+def _check_groups(change: UserChange, memberships: int) -> None:
     """Raises KafkaError if the user's new groups cannot be stored."""
     if not change.groups:
         return
-    acls.require_level("A user with groups", records.USER_GROUPS, feature_level)
     problem = user_groups.find_problem(change.groups)
     if len(change.name) > MAX_TEXT:
         problem = f"a user with groups can have a name of at most {MAX_TEXT} characters"

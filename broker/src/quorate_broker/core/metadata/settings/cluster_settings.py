@@ -7,8 +7,6 @@ invalid, nothing changes. Read next: `image`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.settings import list_configs
@@ -18,12 +16,6 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_SETTINGS = 512
 MAX_TEXT = 4096
-_NEWER = frozenset({"delete.topic.enable", "log.retention.minutes", "log.roll.hours"})
-_FORMER_MAXIMA = {
-    "group.share.delivery.count.limit": 10,
-    "group.share.record.lock.duration.ms": 3_600_000,
-}
-"""The largest values that brokers accept below the feature level `SHARE_JOBS`."""
 
 
 def change(image: Image, command: commands.ChangeSettings) -> Decision:
@@ -50,8 +42,6 @@ def change(image: Image, command: commands.ChangeSettings) -> Decision:
     for name, text in command.put.items():
         if len(name) > MAX_TEXT or len(text) > MAX_TEXT:
             problems[name] = f"is longer than {MAX_TEXT} characters"
-    if not command.seed:  # a cluster that takes its settings from the files is new
-        problems = _check_level(image, command.put) | _check_maxima(image, command.put) | problems
     if len(wanted) > MAX_SETTINGS:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"more than {MAX_SETTINGS} settings")
     if command.seed:  # initial settings from a file: skip invalid ones instead of failing
@@ -61,29 +51,6 @@ def change(image: Image, command: commands.ChangeSettings) -> Decision:
         return [], commands.SettingsResult(version, problems)
     changed = records.SettingsChanged(command.node_id, wanted)
     return [changed], commands.SettingsResult(version + 1)
-
-
-def _check_level(image: Image, put: Mapping[str, str]) -> dict[str, str]:
-    """Refuses the values that older brokers would ignore."""
-    if image.feature_level >= records.NEWER_SETTINGS:
-        return {}
-    needs = f"needs feature level {records.NEWER_SETTINGS}; upgrade all brokers and raise the level"
-    return {
-        name: needs
-        for name in sorted(_NEWER & put.keys())
-        if put[name].strip().lower() != dynamic_config.text_of(SETTINGS[name].default)
-    }
-
-
-def _check_maxima(image: Image, put: Mapping[str, str]) -> dict[str, str]:
-    if image.feature_level >= records.SHARE_JOBS:
-        return {}
-    return {
-        name: f"may exceed {most} only from feature level {records.SHARE_JOBS} on; upgrade all "
-        "brokers and raise the level"
-        for name, most in _FORMER_MAXIMA.items()
-        if (text := put.get(name, "").strip()).isdecimal() and int(text[:20]) > most
-    }
 
 
 def present_list(image: Image, node_id: int, name: str) -> str:

@@ -61,32 +61,21 @@ class Feature:
 
     lowest: int
     highest: int
-    since: int = 0
-    """The Quorate feature level that this Kafka feature requires."""
     in_kafka_4_3: int | None = None
-    """The highest level below the Quorate feature level `KAFKA_4_4`, if it differs."""
-
-    def highest_in(self, image: Image) -> int:
-        """The highest level that all brokers of the cluster support."""
-        if self.in_kafka_4_3 is not None and image.feature_level < records.KAFKA_4_4:
-            return self.in_kafka_4_3
-        return self.highest
+    """The highest level in Kafka 4.3, if it differs."""
 
 
 FEATURES: Mapping[str, Feature] = {
     METADATA_VERSION: Feature(KAFKA_4_3, KAFKA_4_4, in_kafka_4_3=KAFKA_4_3),
-    GROUP_VERSION: Feature(0, 1, since=records.KAFKA_API),
-    SHARE_VERSION: Feature(0, 2, since=records.SHARE_GROUPS, in_kafka_4_3=1),
-    TRANSACTION_VERSION: Feature(0, 2, since=records.KAFKA_API),
+    GROUP_VERSION: Feature(0, 1),
+    SHARE_VERSION: Feature(0, 2, in_kafka_4_3=1),
+    TRANSACTION_VERSION: Feature(0, 2),
 }
 
 
 def finalized(image: Image, name: str) -> int:
     """The feature's finalized level in the cluster; 0 if the feature is disabled."""
-    feature = FEATURES[name]
-    if image.feature_level < feature.since:
-        return 0
-    return image.features.get(name, feature.highest_in(image))
+    return image.features.get(name, FEATURES[name].highest)
 
 
 def has_dead_letters(image: Image) -> bool:
@@ -144,9 +133,8 @@ def _find_problem(image: Image, wanted: commands.FeatureUpdate) -> str:
         return "The cluster does not support this feature."
     if wanted.kind not in (UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE):
         return "The controller does not support the given upgrade type."
-    highest = feature.highest_in(image)
-    if not feature.lowest <= wanted.level <= highest:
-        return f"The cluster only supports versions {feature.lowest}-{highest}."
+    if not feature.lowest <= wanted.level <= feature.highest:
+        return f"The cluster only supports versions {feature.lowest}-{feature.highest}."
     now = finalized(image, wanted.name)
     if wanted.level < now and wanted.kind == UPGRADE:
         return (

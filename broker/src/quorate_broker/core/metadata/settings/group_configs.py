@@ -27,7 +27,6 @@ def configure(image: Image, command: commands.ChangeGroupConfigs) -> Decision:
         if problem:
             raise KafkaError(ErrorCode.INVALID_CONFIG, problem)
         _check_dead_letters(image, own)
-        _check_level(image, own)
         if (topic := own.get(group_configs.DEAD_LETTER_TOPIC, "").strip()) not in unchanged:
             _check_prefix(image, topic)
         return {name: group_configs.normalize(name, text) for name, text in sorted(own.items())}
@@ -44,8 +43,7 @@ def _check_dead_letters(image: Image, own: named_configs.Settings) -> None:
     if names and not features.has_dead_letters(image):
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
-            f"{names[0]} requires feature level {records.KAFKA_4_4} and share.version=2. Upgrade"
-            " all brokers and raise both levels, or remove the setting.",
+            f"{names[0]} requires share.version=2. Raise that level, or remove the setting.",
         )
 
 
@@ -55,17 +53,3 @@ def _check_prefix(image: Image, topic: str) -> None:
     prefix = image.settings.get(0, {}).get(row.name, str(row.default))
     if problem := group_configs.find_wrong_prefix(topic, prefix):
         raise KafkaError(ErrorCode.INVALID_CONFIG, problem)
-
-
-def _check_level(image: Image, own: named_configs.Settings) -> None:
-    for level, choices in (
-        (records.SHARE_RETRIES, group_configs.NEWER_CHOICES),
-        (records.SHARE_JOBS, group_configs.JOB_CHOICES),
-    ):
-        names = sorted(own.keys() & choices.keys())
-        if names and image.feature_level < level:
-            raise KafkaError(
-                ErrorCode.INVALID_CONFIG,
-                f"{names[0]} requires feature level {level}. Upgrade all brokers and raise the"
-                " level, or remove the setting.",
-            )

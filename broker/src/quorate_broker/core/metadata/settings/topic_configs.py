@@ -26,7 +26,7 @@ def configure(image: Image, command: commands.ChangeTopicConfigs, settings: Sett
             topic = _find_topic(image, change.name)
             own = _resolve_config(image, topic, change)
             mirrored_topics.check_settings(topic, command.is_by_mirror, own)
-            tiered_topics.check(image, settings, topic.config, own, topic.internal)
+            tiered_topics.check(settings, topic.config, own, topic.internal)
         except KafkaError as error:
             results.append(TopicResult(change.name, error.code, error.message))
             continue

@@ -66,7 +66,7 @@ def _change_acls(image: Image, old: Mirror, new: Mirror) -> Iterator[records.Met
     if gone := tuple(one for one in sorted(before - after) if one in image.acls):
         yield records.AclsDeleted(gone)
     added = commands.CreateAcls(tuple(sorted(after - before)))
-    yield from acls.create(image.acls, added, image.feature_level)[0]
+    yield from acls.create(image.acls, added)[0]
 
 
 def list_managed_principals(image: Image, mirror: Mirror) -> set[str]:

@@ -9,7 +9,7 @@ import enum
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import records
 from quorate_broker.shared.config import TopicConfig
 from quorate_broker.shared.config.definitions import schema_checks
 from quorate_broker.shared.config.dynamic_config import text_of
@@ -75,17 +75,6 @@ def _combine(own_level: str, has_id_switch: bool, *strategies: str) -> PartRule:
     chosen = (Strategy(name.rpartition(".")[2]) for name in strategies)
     others = (strategy for strategy in chosen if strategy is not Strategy.TOPIC)
     return PartRule(level, Strategy.TOPIC if level is Level.JSON else next(others, Strategy.TOPIC))
-
-
-def check_command(command: commands.AnyCommand, feature_level: int) -> None:
-    """The broker that sends a command calls this, because an older cluster leader would store any
-    setting. Raises KafkaError."""
-    if isinstance(command, commands.CreateTopics):
-        for topic in command.topics:
-            check_level(topic.config, feature_level)
-    elif isinstance(command, commands.ChangeTopicConfigs):
-        for change in command.changes:
-            check_level(change.put, feature_level)
 
 
 def check_level(own: Mapping[str, str], feature_level: int) -> None:

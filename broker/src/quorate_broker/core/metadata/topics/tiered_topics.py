@@ -7,8 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from quorate_broker.core.metadata import records
-from quorate_broker.core.metadata.image import Image, Topic
+from quorate_broker.core.metadata.image import Topic
 from quorate_broker.shared.config import Settings, TopicConfig
 from quorate_broker.shared.config.definitions.topic_config import SAME_AS_TOTAL
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -32,7 +31,6 @@ def is_tiered(topic: Topic) -> bool:
 
 
 def check(
-    image: Image,
     settings: Settings,
     before: Mapping[str, str],
     after: Mapping[str, str],
@@ -45,7 +43,7 @@ def check(
     new = TopicConfig.resolve(settings, after)
     problems: list[str] = []
     if new.remote_storage_enable and not old.remote_storage_enable:
-        problems += _check_enabling(image, settings, is_internal)
+        problems += _check_enabling(settings, is_internal)
     if new.remote_storage_enable:
         problems += _check_values(new)
     elif old.remote_storage_enable and not new.remote_log_delete_on_disable:
@@ -58,16 +56,11 @@ def check(
         raise KafkaError(ErrorCode.INVALID_CONFIG, " ".join(problems))
 
 
-def _check_enabling(image: Image, settings: Settings, is_internal: bool) -> Iterator[str]:
+def _check_enabling(settings: Settings, is_internal: bool) -> Iterator[str]:
     if not settings.object_store_url:
         yield f"{ENABLE}=true requires an object store. Set object.store.url on all brokers."
     if not settings.remote_log_storage_system_enable:
         yield f"{ENABLE}=true requires the broker setting remote.log.storage.system.enable=true."
-    if image.feature_level < records.TIERED_STORAGE:
-        yield (
-            f"{ENABLE}=true requires feature level {records.TIERED_STORAGE}, but the cluster is at "
-            f"level {image.feature_level}. Upgrade all brokers, and raise the level."
-        )
     if is_internal:
         yield "Internal topics cannot use tiered storage."
 

@@ -144,7 +144,7 @@ class Topics:
             raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{new.name}' already exists.")
         if new.mirror:
             mirrored_topics.check_exists(self._image, new.mirror.name)
-        tiered_topics.check(self._image, self.defaults.settings, {}, new.config, new.internal)
+        tiered_topics.check(self.defaults.settings, {}, new.config, new.internal)
         if new.assignments is not None:
             rows = self._resolve_assignment(new)
         elif new.replication_factor == -1 and (new.internal or new.name == SCHEMAS_TOPIC):
@@ -246,8 +246,7 @@ class Topics:
                 results.append(TopicResult(topic.name, error.code, error.message, topic_id))
                 continue
             gone.add(topic.id)
-            is_kept = not topic.internal and self._image.feature_level >= records.STORAGE_CARE
-            deleted_ms = command.deleted_ms if is_kept else 0
+            deleted_ms = 0 if topic.internal else command.deleted_ms
             if topic.hides_source:  # the end of the drill restores it
                 deleted_ms = max(1, deleted_ms)
             written.append(records.TopicDeleted(str(topic.id), deleted_ms))

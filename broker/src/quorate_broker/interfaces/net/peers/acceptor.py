@@ -22,6 +22,7 @@ from quorate_broker.interfaces.net.peers.conflicts import Conflict, Conflicts
 from quorate_broker.interfaces.net.peers.handshake import (
     CLONE,
     FORKED,
+    GREETING,
     PADDING,
     RUNNING,
     BrokerName,
@@ -153,8 +154,6 @@ class PeerAcceptor:
             self._finish_handshake(connection, frame)
             return
         match frame.kind:
-            case Kind.BEATS if connection.version < 2:
-                raise rpc.FrameError(f"BEATS in version {connection.version} of the protocol")
             case Kind.RAFT | Kind.BEATS:
                 if self._local.cluster_id:
                     raft_frames.deliver(self._handler, connection.peer, frame)
@@ -175,6 +174,8 @@ class PeerAcceptor:
         welcome = self._answer(hello, certified, connection.protocol.peer_host)
         answer = msgspec.msgpack.encode(welcome)
         connection.protocol.send(rpc.encode(Kind.WELCOME, 0, answer, PADDING))
+        if hello.line == GREETING:
+            return
         if welcome.is_forked:
             self.refuse_fork(hello.node_id, hello.boot)
             return
@@ -186,7 +187,6 @@ class PeerAcceptor:
         connection.purpose = hello.line
         connection.boot = hello.boot
         connection.cluster_id = hello.cluster_id
-        connection.version = welcome.version
         connection.host = connection.protocol.peer_host
         connection.hello = hello
         self._local.forked.pop(hello.node_id, None)
@@ -221,8 +221,6 @@ class PeerAcceptor:
     def _refuse_clone(self, hello: Hello, welcome: Welcome, host: str) -> Welcome:
         """The running process keeps its place. If a clone has connected before its original, the
         original takes the place back, because the cluster has accepted its start."""
-        if hello.history is None:
-            return welcome  # versions up to 0.4.0 replace the running process
         is_clone = hello.introduction.is_clone
         if not is_clone:
             rival = self._registry.find_rival(hello.disk, hello.boot)

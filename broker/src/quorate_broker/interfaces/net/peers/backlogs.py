@@ -10,7 +10,6 @@ import asyncio
 from collections.abc import Callable, Mapping
 
 from quorate_broker.core.raft.window import Pressure
-from quorate_broker.interfaces.net.peers.handshake import PIECES_SINCE
 from quorate_broker.interfaces.net.peers.pace import MAX_LIMIT_BYTES
 from quorate_broker.interfaces.net.peers.peer_connections import PeerState
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
@@ -42,7 +41,7 @@ class Backlogs:
         for remote in self._remotes.values():
             if (bulk := remote.bulk) is not None and bulk.protocol is not None:
                 bulk.protocol.on_backlog = self._record
-                bulk.protocol.adjust_pace(bulk.version >= PIECES_SINCE, self.queue_bytes, now_ms)
+                bulk.protocol.adjust_pace(self.queue_bytes, now_ms)
         self.announce_room()  # a producer's partition may also have lost its leader
 
     async def wait_while(self, must_wait: Callable[[], bool]) -> None:

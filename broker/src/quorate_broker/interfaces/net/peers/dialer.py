@@ -21,15 +21,17 @@ from collections.abc import Callable
 import msgspec
 
 from quorate_broker.core.metadata.conditions import Trouble
+from quorate_broker.core.metadata.membership import upgrade_window
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import raft_frames, rpc
 from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.handshake import (
     FORKED,
+    MIN_VERSION,
     PADDING,
-    REPLIES_ON_BULK_SINCE,
     RUNNING,
     UNCOMPARED,
+    Hello,
     LocalPeer,
     Welcome,
     decode,
@@ -143,29 +145,48 @@ class PeerDialer:
                 reason,
             )
 
+    async def greet(self, node_id: int, address: Address) -> Welcome | None:
+        """See `Peers.greet`."""
+        try:
+            protocol, _, welcome = await self._send_hello(
+                self._local.greeting, node_id, Lookup(*address)
+            )
+        except (OSError, TimeoutError, PeerLost):
+            return None
+        protocol.abort()
+        return welcome
+
     async def _dial(self, remote: PeerState, purpose: str, lookup: Lookup) -> PeerConnection:
-        connection = PeerConnection(
-            purpose=purpose, welcome=asyncio.get_running_loop().create_future()
+        protocol, connection, welcome = await self._send_hello(
+            lambda: self._local.hello(purpose, remote.node_id), remote.node_id, lookup
         )
-        async with asyncio.timeout(DIAL_TIMEOUT_S):
-            protocol = await self._connect(remote.node_id, await lookup.addresses())
-            connection.protocol = protocol
-            self._registry.dialled[protocol] = connection
-            try:
-                hello = msgspec.msgpack.encode(self._local.hello(purpose, remote.node_id))
-                protocol.send(rpc.encode(Kind.HELLO, 0, hello, PADDING))
-                assert connection.welcome is not None
-                self._check(remote, await connection.welcome)
-            except BaseException:
-                protocol.abort()
-                raise
-        welcome = connection.welcome.result()
+        try:
+            self._check(remote, welcome)
+        except BaseException:
+            protocol.abort()
+            raise
         connection.peer = Peer(welcome.node_id, welcome.incarnation)
         connection.cluster_id = welcome.cluster_id
         connection.boot = welcome.boot
-        connection.version = welcome.version
         protocol.accept_long_frames()
         return connection
+
+    async def _send_hello(
+        self, make_hello: Callable[[], Hello], node_id: int, lookup: Lookup
+    ) -> tuple[RpcProtocol, PeerConnection, Welcome]:
+        """Connect, send a HELLO that is current at that moment, and wait for the WELCOME."""
+        welcome: asyncio.Future[Welcome] = asyncio.get_running_loop().create_future()
+        async with asyncio.timeout(DIAL_TIMEOUT_S):
+            protocol = await self._connect(node_id, await lookup.addresses())
+            hello = make_hello()
+            connection = PeerConnection(protocol, purpose=hello.line, welcome=welcome)
+            self._registry.dialled[protocol] = connection
+            try:
+                protocol.send(rpc.encode(Kind.HELLO, 0, msgspec.msgpack.encode(hello), PADDING))
+                return protocol, connection, await welcome
+            except BaseException:
+                protocol.abort()
+                raise
 
     def _check(self, remote: PeerState, welcome: Welcome) -> None:
         """Check the peer's WELCOME. Raises PeerLost if either end refuses the other."""
@@ -174,6 +195,8 @@ class PeerDialer:
         if local.is_other_cluster(welcome.cluster_id):
             self._registry.note(Conflict(Trouble.OTHER_CLUSTER, remote.node_id, welcome.cluster_id))
             raise PeerLost(f"cluster {welcome.cluster_id} is not this cluster, {local.cluster_id}")
+        if welcome.version < MIN_VERSION:
+            raise PeerLost(f"it runs a version that is too old. {upgrade_window.UPGRADE_STEPS}")
         if peer in local.retired:
             raise PeerLost(f"incarnation {welcome.incarnation} has been retired")
         self._check_histories(peer, welcome)
@@ -269,7 +292,7 @@ class PeerDialer:
             welcome.set_result(decode(frame, Welcome))
             return
         self._registry.record_traffic(connection)
-        has_replies = connection.purpose == BULK and connection.version >= REPLIES_ON_BULK_SINCE
+        has_replies = connection.purpose == BULK
         if frame.kind is Kind.RESPONSE:
             self._client.handle_response(frame)
         elif frame.kind is Kind.BEATS and has_replies and connection.peer is not None:

@@ -4,7 +4,7 @@ The broker that opens the connection sends HELLO (versions, cluster, identity). 
 replies with WELCOME, which contains that broker's identity or the reason for a refusal. Both
 messages are maps with field names, so that either broker may run a newer version: unknown fields
 are ignored, and missing fields take their default. A connection uses the highest version that both
-ends support; `VERSION` lists what each version adds.
+ends support.
 
 Both ends check what the other one tells about itself:
 
@@ -28,19 +28,16 @@ from typing import TypeVar
 import msgspec
 
 from quorate_broker.core.metadata.membership.starts import History, Timeline
-from quorate_broker.core.metadata.records import Start
+from quorate_broker.core.metadata.records import LOWEST_SERVING_LEVEL, Start
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.rpc import Frame
 
-MIN_VERSION = 1
+MIN_VERSION = 4
+"""The version of the previous release."""
 VERSION = 4
-"""Version 1 sends one Raft message per frame. In version 2, several small messages may share a
-frame (`Kind.BEATS`). In version 3, replies to appends may use the bulk connection. In
-version 4, the bulk connection carries heartbeats, and long frames in pieces."""
-REPLIES_ON_BULK_SINCE = 3
-BULK_HEARTBEATS_SINCE = 4
-PIECES_SINCE = 4
+GREETING = "greeting"
+"""The purpose of a connection that only asks for a WELCOME; see `LocalPeer.greeting`."""
 PADDING = (bytes(10_000),)
 """The bulk of HELLO and WELCOME. It fills a jumbo frame, so a link that drops large packets never
 connects. Such a link would carry a leader's heartbeats, but none of its records."""
@@ -76,7 +73,7 @@ class Hello(msgspec.Struct, frozen=True):
     timeline: Timeline = Timeline()
     introduction: Introduction = Introduction()
     to: int = 0
-    """The id of the broker that is expected at this address. Older versions send none."""
+    """The id of the broker that is expected at this address."""
 
     @property
     def disk(self) -> Peer:
@@ -107,6 +104,8 @@ class Welcome(msgspec.Struct, frozen=True):
     timeline: Timeline = Timeline()
     history: History | None = None
     must_compare: bool = False
+    lowest_level: int = 0
+    """The lowest feature level at which the broker serves; 0 if it serves at every level."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,8 +134,6 @@ class LocalPeer:
     boot: str
     cluster_id: str = ""
     retired: frozenset[Peer] = field(default_factory=frozenset)
-    version: int = VERSION
-    """The highest protocol version that this broker supports."""
     history: History | None = None
     introduction: Introduction = field(default_factory=Introduction)
     timeline: Timeline = field(default_factory=Timeline)
@@ -148,7 +145,7 @@ class LocalPeer:
         me = self.me
         return Hello(
             MIN_VERSION,
-            self.version,
+            VERSION,
             self.cluster_id,
             me.node_id,
             me.incarnation,
@@ -160,6 +157,11 @@ class LocalPeer:
             to,
         )
 
+    def greeting(self) -> Hello:
+        """Return a HELLO that offers no protocol version. Every broker answers it with a refusal,
+        which says who that broker is, and which changes nothing there."""
+        return Hello(0, 0, "", self.me.node_id, "", GREETING)
+
     def welcome(self, hello: Hello, certified: BrokerName | None = None) -> Welcome:
         """Accept or refuse a HELLO. `certified` is the broker name in the peer's certificate."""
         refusal = self._refusal(hello, certified)
@@ -170,7 +172,7 @@ class LocalPeer:
             refusal = UNCOMPARED.format(hello.node_id)
         is_same_cluster = "" != hello.cluster_id == self.cluster_id
         return Welcome(
-            min(self.version, hello.max_version),
+            min(VERSION, hello.max_version),
             self.cluster_id,
             self.me.node_id,
             self.me.incarnation,
@@ -182,6 +184,7 @@ class LocalPeer:
             timeline=self.timeline.shorten() if is_same_cluster else Timeline(),
             history=self.history if is_same_cluster else None,
             must_compare=must_compare,
+            lowest_level=LOWEST_SERVING_LEVEL,
         )
 
     def is_forked(self, other: Hello | Welcome) -> bool:
@@ -223,11 +226,11 @@ class LocalPeer:
     def _refusal(self, hello: Hello, certified: BrokerName | None) -> str | None:
         if certified is not None and not certified.is_valid_for(hello.node_id):
             return f"the certificate of broker {hello.node_id} was issued for {certified}"
-        if hello.max_version < MIN_VERSION or hello.min_version > self.version:
+        if hello.max_version < MIN_VERSION or hello.min_version > VERSION:
             theirs = f"{hello.min_version}-{hello.max_version}"
             return (
                 f"protocol versions {theirs} are not supported; this broker supports "
-                f"{MIN_VERSION}-{self.version}"
+                f"{MIN_VERSION}-{VERSION}"
             )
         if self.is_other_cluster(hello.cluster_id):
             return f"cluster {hello.cluster_id} is not this cluster, {self.cluster_id}"

@@ -37,10 +37,9 @@ from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.interfaces.net.peers.conflicts import Conflict
 from quorate_broker.interfaces.net.peers.dialer import PeerDialer
 from quorate_broker.interfaces.net.peers.handshake import (
-    BULK_HEARTBEATS_SINCE,
-    REPLIES_ON_BULK_SINCE,
     Introduction,
     LocalPeer,
+    Welcome,
 )
 from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.parcels import Call
@@ -100,10 +99,6 @@ class Mesh:
     @cluster_id.setter
     def cluster_id(self, cluster_id: str) -> None:
         self._local.cluster_id = cluster_id
-
-    def limit_version(self, version: int) -> None:
-        """Limit the protocol version to `version`, to behave like an older broker."""
-        self._local.version = version
 
     def secure(self, tls: PeerTls) -> None:
         """Enable TLS. Call this before `run`."""
@@ -187,6 +182,9 @@ class Mesh:
         else:
             remote.move((host, port))
 
+    async def greet(self, node_id: int, address: Address) -> Welcome | None:
+        return await self._dialer.greet(node_id, address)
+
     def list_addresses(self) -> dict[int, Address]:
         return {node_id: remote.address for node_id, remote in self._registry.remotes.items()}
 
@@ -249,14 +247,11 @@ class Mesh:
         if connection is None or connection.protocol is None or connection.peer != to:
             return
         packed = RaftHead(group, head)
-        if not is_ordered and connection.version >= 2:
-            connection.protocol.send_small(packed)
-            return
-        frame = rpc.encode(Kind.RAFT, 0, msgspec.msgpack.encode(packed), bulk)
         if is_ordered:
+            frame = rpc.encode(Kind.RAFT, 0, msgspec.msgpack.encode(packed), bulk)
             connection.protocol.send_in_turn(group, sending.is_catch_up(message), frame)
         else:
-            connection.protocol.send(frame)
+            connection.protocol.send_small(packed)
 
     def broadcast(self, body: bytes) -> None:
         frame = rpc.encode(Kind.SOFT, 0, body)
@@ -301,12 +296,9 @@ class Mesh:
         return connection.protocol.lend(sockets)
 
     def lend_link_from(self, leader: Peer, sockets: LentSockets) -> int | None:
-        """Like `lend_link_to`, for the inbound bulk connection from `leader`.
-
-        The leader's protocol version must support replies on that connection.
-        """
+        """Like `lend_link_to`, for the inbound bulk connection from `leader`."""
         for protocol, connection in reversed(self._registry.accepted.items()):
-            if connection.is_of(leader, BULK) and connection.version >= REPLIES_ON_BULK_SINCE:
+            if connection.is_of(leader, BULK):
                 return protocol.lend(sockets)
         return None
 
@@ -315,13 +307,13 @@ class Mesh:
     def send_heartbeats(self) -> None:
         for remote in self._registry.remotes.values():
             control = remote.control
-            if control is not None and control.protocol is not None and control.version >= 2:
+            if control is not None and control.protocol is not None:
                 control.protocol.send(_HEARTBEAT)
 
     def _send_bulk_heartbeats(self) -> None:
         for remote in self._registry.remotes.values():
             bulk = remote.bulk
-            if bulk and bulk.protocol and bulk.version >= BULK_HEARTBEATS_SINCE:
+            if bulk and bulk.protocol:
                 bulk.protocol.send(_HEARTBEAT)
 
     def find_last_frames_ms(self) -> dict[int, int]:

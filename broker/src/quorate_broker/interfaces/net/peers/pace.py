@@ -35,7 +35,7 @@ class Pace(NamedTuple):
     limit_bytes: int = MIN_LIMIT_BYTES
     """Above this backlog, the entries of the busy topics stay in their logs."""
     may_cut: bool = False
-    """Whether the other broker's version can join the pieces of a frame."""
+    """Whether long frames are sent in pieces, which begins when the link is first measured."""
     kernel_bytes: int = IDLE_PIECE_BYTES
     """The unsent data that the kernel may hold."""
 
@@ -53,7 +53,7 @@ class LinkMeter:
         self._recent_bytes = 0
         self._last: tuple[int, int] | None = None
 
-    def choose_pace(self, progress: TcpProgress | None, may_cut: bool, now_ms: int) -> Pace:
+    def choose_pace(self, progress: TcpProgress | None, now_ms: int) -> Pace:
         """Without `progress`, which only Linux reports, the link counts as fast."""
         recent = MAX_BUDGET_BYTES
         ahead = PIECES_AHEAD * MAX_PIECE_BYTES
@@ -68,7 +68,7 @@ class LinkMeter:
             _round_down(min(max(ahead // PIECES_AHEAD, MIN_PIECE_BYTES), most)),
             budget // MIN_PIECE_BYTES * MIN_PIECE_BYTES,
             max(_round_down(BUDGETS_PER_LIMIT * budget), MIN_LIMIT_BYTES),
-            may_cut,
+            True,
             _round_down(min(max(ahead, MIN_PIECE_BYTES), most)),
         )
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.interfaces.net.peers.conflicts import Conflict, Conflicts
-from quorate_broker.interfaces.net.peers.handshake import BULK_HEARTBEATS_SINCE, Hello, Welcome
+from quorate_broker.interfaces.net.peers.handshake import Hello, Welcome
 from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
 from quorate_broker.shared.bounded_map import BoundedMap
@@ -41,7 +41,6 @@ class PeerConnection:
     """The peer's address, on accepted connections."""
     hello: Hello | None = None
     """The peer's HELLO, on accepted connections."""
-    version: int = 1
     since_ms: int = 0
     requests: int = 0
     """The number of the peer's requests that are in progress."""
@@ -158,7 +157,7 @@ class PeerRegistry:
                 remote.silent_checks[connection.purpose] = 0
         found = []
         for node_id, remote in self.remotes.items():
-            if remote.control is None or remote.control.version < BULK_HEARTBEATS_SINCE:
+            if remote.control is None:
                 continue
             remote.silent_checks.update((CONTROL, BULK))
             (purpose, most), (_, least) = remote.silent_checks.most_common(2)

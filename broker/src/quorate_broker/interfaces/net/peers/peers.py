@@ -20,7 +20,7 @@ from quorate_broker.core.metadata.records import Start
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.interfaces.net.peers.backlogs import Backlogs
 from quorate_broker.interfaces.net.peers.conflicts import Conflict
-from quorate_broker.interfaces.net.peers.handshake import Introduction
+from quorate_broker.interfaces.net.peers.handshake import Introduction, Welcome
 from quorate_broker.interfaces.net.peers.peer_tls import PeerTls
 from quorate_broker.interfaces.net.peers.rpc import Buffer
 
@@ -112,6 +112,11 @@ class Peers(Protocol):
     def retire(self, retired: frozenset[Peer]) -> None:
         """Set the incarnations that are no longer members. Their connections are closed, and new
         connections from them are refused."""
+        ...
+
+    async def greet(self, node_id: int, address: tuple[str, int]) -> Welcome | None:
+        """Ask the broker at an address who it is, without becoming its peer. Returns None if
+        nobody answers. This method also works without `run`."""
         ...
 
     def list_addresses(self) -> Mapping[int, tuple[str, int]]:

@@ -386,12 +386,12 @@ class RpcProtocol(asyncio.BufferedProtocol):
     def find_arriving(self) -> Arriving | None:
         return self._reader.find_arriving()
 
-    def adjust_pace(self, may_cut: bool, most_bytes: int, now_ms: int) -> None:
+    def adjust_pace(self, most_bytes: int, now_ms: int) -> None:
         """Adapt the queue and the kernel's buffer to the speed of the link, and to the memory."""
         if self._transport is None or self._transport.is_closing():
             return
         sock = self._transport.get_extra_info("socket")
-        pace = self._meter.choose_pace(portability.read_tcp_progress(sock), may_cut, now_ms)
+        pace = self._meter.choose_pace(portability.read_tcp_progress(sock), now_ms)
         pace = pace.fit(most_bytes)
         if pace != self._pace:
             self._set_pace(sock, pace)

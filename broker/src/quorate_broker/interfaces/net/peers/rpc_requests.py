@@ -31,7 +31,7 @@ log = logging.getLogger("quorate_broker.net.peers.rpc_requests")
 
 MAX_IN_FLIGHT = 512
 _NOTICE = 0
-"""The correlation id of `Moving`. No request has it, so older brokers ignore that response."""
+"""The correlation id of `Moving`. No request has it."""
 
 Serve = Callable[[Peer, str, bytes, memoryview], Awaitable[bytes]]
 """See `peers.Handler.on_request`."""

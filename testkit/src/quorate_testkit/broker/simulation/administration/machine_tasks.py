@@ -19,7 +19,7 @@ from quorate_testkit.broker.simulation.administration.site import (
     Server,
 )
 from quorate_testkit.broker.simulation.checkers import must
-from quorate_testkit.broker.simulation.whole.versions import NEWER, Version
+from quorate_testkit.broker.simulation.whole.versions import TOO_OLD
 from quorate_testkit.waiting import holds
 
 
@@ -222,7 +222,7 @@ def _start_release_0_4(server: Server) -> None:
 
 def _install_previous_release(server: Server) -> None:
     """The machine gets the current release back once the broker has exited with its refusal."""
-    server.next_version = Version(NEWER.line, NEWER.level - 1)
+    server.next_version = TOO_OLD
 
 
 async def try_rollback(admin: Administrator) -> None:

@@ -22,6 +22,8 @@ from typing import Any
 from unittest import mock
 
 from quorate_broker.cli import main
+from quorate_broker.core.metadata import producer_ids
+from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.producer_ids import WAY_BACK_IDS
 from quorate_broker.core.partition.transaction_table import TransactionTable
 from quorate_broker.interfaces.kafka.configs import describe_configs
@@ -49,7 +51,6 @@ _SETTINGS = (
     f"offsets.retention.minutes={_YEAR_MINUTES}",
 )
 _PUNCTUAL_PAUSES = 15
-_BEFORE_MIRRORS = "feature.level.known=10"
 
 
 class VirtualStage:
@@ -66,11 +67,18 @@ class VirtualStage:
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
         describe_role, check_marker = describe_configs._describe_role, TransactionTable.check_marker
+        next_block = producer_ids.next_block
 
         def hide_role(context: Any, *arguments: Any) -> Any:
             kafka = self._sites.get(KAFKA)
             node = kafka.machines[0].node if kafka else None
             return [] if node and node.context is context else describe_role(context, *arguments)
+
+        def count_like_kafka(image: Image) -> int:
+            kafka = self._sites.get(KAFKA)
+            parts = kafka.machines[0].parts if kafka else None
+            is_kafka = parts is not None and parts.controller.image.cluster_id == image.cluster_id
+            return image.next_producer_id if is_kafka else next_block(image)
 
         def store_again(table: TransactionTable, marker: Any, version: int) -> int | None:
             is_filler = marker.producer_id in WAY_BACK_IDS
@@ -78,6 +86,7 @@ class VirtualStage:
 
         with (
             mock.patch.object(describe_configs, "_describe_role", hide_role),
+            mock.patch.object(producer_ids, "next_block", count_like_kafka),
             mock.patch.object(TransactionTable, "check_marker", store_again),
             mock.patch.object(NodeContext, "disk_space", return_value=(ROOM, ROOM)),
             contextlib.closing(self._world),
@@ -94,7 +103,7 @@ class VirtualStage:
 
     def start(self, name: str) -> None:
         if name not in self._sites:
-            self.add(name, [_BEFORE_MIRRORS] if name == KAFKA else [])
+            self.add(name, [])
         self.wait(self._sites[name].start())
 
     def kill(self, name: str) -> None:

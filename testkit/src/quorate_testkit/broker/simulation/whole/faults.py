@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import Protocol
 
 from quorate_broker.core.log import reserve
-from quorate_broker.core.metadata.records import MOVING
 from quorate_testkit.broker.simulation import journal_writer
 from quorate_testkit.broker.simulation.whole import damage
 from quorate_testkit.broker.simulation.whole.cluster import Cluster
@@ -245,7 +244,7 @@ class Faults(MachineFaults):
     def _wipe(self) -> None:
         """Erases a disk, if every partition has intact copies on a majority (fault atlas)."""
         machine = self._bad or self._any()
-        if len(self._machines) < 3 or not self._run.is_whole(3) or self._run.level < MOVING:
+        if len(self._machines) < 3 or not self._run.is_whole(3) or not self._run.level:
             return
         machine.kill()
         machine.wipe()
@@ -280,7 +279,7 @@ class Faults(MachineFaults):
         def put_back() -> None:
             if self._is_over or len(self._machines) < 3:
                 return
-            if not self._run.is_whole(3) or self._run.level < MOVING:
+            if not self._run.is_whole(3) or not self._run.level:
                 self._after(100_000, put_back)
                 return
             machine.kill()
@@ -310,7 +309,7 @@ class Faults(MachineFaults):
         now_us, victim = self._cluster.scheduler.now_us, self._bad
         if victim is None or victim.is_rotten or now_us < self._next_damage_us:
             return
-        if self._run.is_whole(1) and self._run.level >= MOVING:
+        if self._run.is_whole(1) and self._run.level:
             self._next_damage_us = now_us + damage.LAG_US + damage.REPAIR_US
             damage.Damage(self._cluster, self._machines, victim, self._isolate).begin()
 

@@ -222,7 +222,6 @@ class Machine:
 
         troubles = self._cluster.troubles if self._cluster.checks_repeats else None
         mesh = CheckedMesh(troubles, me, handler, self.clock, source, (self.address, RPC_PORT))
-        mesh.limit_version(self.version.line)
         mesh.said = said
         self.mesh = mesh
         return mesh

@@ -9,6 +9,7 @@ replica has the data of its leader, and every acknowledged record can be read.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import random
 import uuid
 from collections import Counter
@@ -16,7 +17,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from quorate_broker.core.log.log import Log
-from quorate_broker.core.metadata.records import STORAGE_CARE
+from quorate_broker.core.metadata import records
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import Replica
 from quorate_broker.core.wire import batch
@@ -58,7 +59,7 @@ from quorate_testkit.broker.simulation.whole.undeleted import (
     UndeletedProducer,
     Undeleter,
 )
-from quorate_testkit.broker.simulation.whole.versions import NEWER, Versions
+from quorate_testkit.broker.simulation.whole.versions import Versions, with_newer_level
 from quorate_testkit.broker.simulation.whole.watch import Watch
 
 FORM_US = 15_000_000
@@ -161,9 +162,10 @@ class WholeSimulation:
     def run(self) -> Report:
         """Runs the seed, and raises the first violation."""
         try:
-            healed_us = self._run()
-            if self.is_audited:
-                self._audit()
+            with with_newer_level() if self.options.older else contextlib.nullcontext():
+                healed_us = self._run()
+                if self.is_audited:
+                    self._audit()
         finally:
             self.close()
         return Report(
@@ -296,7 +298,7 @@ class WholeSimulation:
         return not missing
 
     def _is_at_rest(self) -> bool:
-        if self.level < NEWER.level or any(machine.is_rotten for machine in self.machines):
+        if self.level < records.FEATURE_LEVEL or any(one.is_rotten for one in self.machines):
             self.where = f"the cluster is at level {self.level}, or has rotten bytes"
             return False
         images = [each.parts.controller.image for each in self.machines if each.parts is not None]
@@ -503,7 +505,7 @@ class WholeSimulation:
             self._client(self._admin.recreate(RECREATED))
 
     def undelete(self) -> None:
-        if self._undeleter is not None and self.level >= STORAGE_CARE:
+        if self._undeleter is not None:
             self._client(self._undeleter.delete())
 
     def meddle(self) -> None:

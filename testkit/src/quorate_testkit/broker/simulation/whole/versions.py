@@ -1,23 +1,23 @@
 """Brokers of two versions in one cluster: the current one and the previous one.
 
-The previous version uses version 1 of the protocol between brokers and knows one feature level
-less. It runs the current code, restricted where versions matter (`net.peers.handshake`,
-`feature.level.known`).
+Both run the current code. The previous version knows only the lowest serving level
+(`feature.level.known`). While no higher level exists, a run with both versions pretends that the
+current version has one, which adds no records.
 
 - The cluster's level rises only once every member has reported that it knows the new level.
 - A broker that is too old for the cluster's level exits with an explanation in its log.
-- Two connected brokers use the protocol version of the older one.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
+from unittest import mock
 
-from quorate_broker.core.metadata.records import FEATURE_LEVEL
-from quorate_broker.interfaces.net.peers import handshake
+from quorate_broker.core.metadata import records
 from quorate_testkit.broker.simulation.checkers import must
 
 if TYPE_CHECKING:
@@ -26,18 +26,24 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Version:
-    """The protocol version and feature level of a release."""
+    """The highest feature level of a release."""
 
-    line: int
     level: int
 
 
-OLDER = Version(line=1, level=FEATURE_LEVEL - 1)
-NEWER = Version(handshake.VERSION, FEATURE_LEVEL)
+OLDER = Version(records.LOWEST_SERVING_LEVEL)
+NEWER = Version(max(records.FEATURE_LEVEL, OLDER.level + 1))
+TOO_OLD = Version(OLDER.level - 1)
+"""A release that refuses every cluster of this version."""
+
+
+def with_newer_level() -> AbstractContextManager[object]:
+    """Lets brokers support the level of `NEWER`, even if the product does not have it yet."""
+    return mock.patch.object(records, "FEATURE_LEVEL", NEWER.level)
 
 
 class Versions:
-    """Checks the feature levels and protocol versions during a run."""
+    """Checks the feature levels during a run."""
 
     def __init__(self, seen: Counter[str]) -> None:
         self.level = 0
@@ -63,13 +69,3 @@ class Versions:
                 image.feature_level <= machine.version.level or not machine.is_serving,
                 f"node {machine.node_id} serves at level {image.feature_level}, it is too old",
             )
-            self._look_at_lines(machine)
-
-    def _look_at_lines(self, machine: Machine) -> None:
-        assert machine.mesh is not None
-        for line in machine.mesh.lines():
-            must(
-                line.version <= machine.version.line,
-                f"node {machine.node_id} speaks version {line.version} of lines",
-            )
-            self._seen["line of version 1"] += line.version == OLDER.line
