@@ -17,15 +17,17 @@ from quorate_broker.shared.loop_load import Account, LoopLoad, Shares, Totals, T
 log = logging.getLogger("quorate_broker.loop_watch")
 
 WINDOW_S = 5
+"""The length of a window, which is the period of one measurement of the loop's load."""
 JUDGED_WINDOWS = 4
-"""The last windows are judged together. That evens out a single burst or a garbage collection, and
-finds a client that fills the loop with short pauses."""
+"""The number of recent windows whose load is averaged. The average evens out a single burst or a
+garbage collection, and finds a client that fills the loop with short pauses."""
 BUSY_SHARE = 0.7
-"""The report begins at this share."""
+"""The share of the time for which the loop must be busy before the broker reports it."""
 CALM_SHARE = 0.5
-"""The report ends below this share."""
+"""The report ends once the loop is busy for less than this share of the time."""
 REWORD_WINDOWS = 12
-"""The report changes only once in so many windows, because all brokers pass on each change."""
+"""The number of windows between two updates of the report's text. Updates are rare, because all
+brokers pass on each of them."""
 NAMED_KINDS = 2
 NAMED_CLIENTS = 3
 LEAST_NAMED_SHARE = 0.05
@@ -69,7 +71,10 @@ class LoopWatch:
 async def run(
     conditions: Conditions, changes: waiting.Changes, is_serving: Callable[[], bool]
 ) -> None:
-    """Watches the running event loop, if it is measured. A broker that starts is rightly busy."""
+    """Watches the running event loop, if it is measured.
+
+    The watch begins once the broker serves, because a starting broker is expected to be busy.
+    """
     if (load := loop_load.find()) is None:
         return
     await changes.until(is_serving)
@@ -104,7 +109,7 @@ def _blame(span: Totals, windows: Iterable[Mapping[Account, float]]) -> Shares:
 
 
 def _describe(span: Totals, blamed: Shares) -> str:
-    """The clients come last, because a condition's length is limited."""
+    """Returns the report's text. The clients come last, because a long text is cut off."""
     load = f"it is busy {span.busy_s / span.elapsed_s:.0%} of the time"
     if span.cpu_s < STARVED_SHARE * span.busy_s:
         load += f", but gets only {span.cpu_s / span.elapsed_s:.0%} of a core"

@@ -18,11 +18,12 @@ from quorate_broker.shared import pacing
 log = logging.getLogger("quorate_broker.memory_watch")
 
 LEAST_PRODUCERS = 100
-"""A replica may know so many producers, whatever the memory is."""
+"""The number of producers that a replica may always remember, however short memory is."""
 MOST_PRODUCERS = 20_000
-"""A replica forgets idle producers beyond this number, whatever the memory is."""
+"""The number of producers beyond which a replica forgets idle ones, even with ample memory."""
 RETRY_S = 360
-"""By default, the Java client gives up a batch after 120 s, and librdkafka after 300 s."""
+"""How long a producer may still retry its last batch. By default, the Java client gives up a batch
+after 120 s, and librdkafka after 300 s."""
 _MARK_S = 30
 _ESTIMATED_PARTS = 16
 """Beyond this part of the share, the replicas apply their summaries, so the counts are exact."""
@@ -107,7 +108,7 @@ class ProducerMemory:
             replica.shed_producers(self._histories[replica].old_index, keep)
 
     def _refuse_beyond(self, cap: int, counts: dict[Partition, int]) -> None:
-        """Recent producers may exceed the cap by half."""
+        """Makes a replica refuse new producers once it exceeds `cap` by half."""
         refusing = ""
         for replica, history in self._histories.items():
             refuses = counts[replica] > max(cap, history.least) + cap // 2

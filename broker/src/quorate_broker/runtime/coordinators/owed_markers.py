@@ -22,7 +22,8 @@ from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 RETRY_S = 0.5
-"""A debt that cannot be paid usually waits for a broker, so quicker attempts would gain little."""
+"""The pause between two attempts to write an owed marker. A failure usually means that a broker is
+down, so quicker attempts would gain little."""
 
 
 class Predecessors:
@@ -96,7 +97,10 @@ class DebtPayer:
         )
 
     async def _find_needless(self, places: set[Place]) -> set[Place]:
-        """A partition that this broker does not know may also be new, so it catches up first."""
+        """Returns the partitions that need no marker.
+
+        An unknown topic may be purged or new, so this broker first catches up with the metadata.
+        """
         controller = self._controller
         if not any(_is_needless(controller.image, place) for place in places):
             return set()
@@ -116,5 +120,8 @@ def _is_needless(image: Image, place: Place) -> bool:
 
 
 def _has_ended(error: KafkaError | None) -> bool:
-    """A partition that has seen a newer producer epoch has already ended the transaction."""
+    """Whether a marker's result shows that the transaction has ended on the partition.
+
+    A partition that has seen a newer producer epoch has already ended it.
+    """
     return error is None or error.code is ErrorCode.INVALID_PRODUCER_EPOCH

@@ -198,7 +198,10 @@ class MarkerWriter:
 
 
 def leave_choice(group: MarkerGroup, permitted: Mapping[Partition, int]) -> MarkerGroup:
-    """Only the broker that has had the permit knows that it has not used it. Another leader might
-    be a former one, and lack that broker's batches."""
+    """Mark the partitions whose leader may skip the marker if the transaction never began there.
+
+    Only the broker that got the permit knows that it has not used it. Another leader might be a
+    former one, and lack that broker's batches.
+    """
     own = (one for one in group.partitions if permitted.get(one) == group.leader_id)
     return group._replace(optional=frozenset(own))

@@ -13,7 +13,7 @@ When the settings in the metadata change, the broker takes three steps:
 A setting that needs no restart takes effect in one of two ways. Either the code reads the setting
 at each use (`READ_AT_USE`), or a callback passes the new value to the component that stores it.
 Most callbacks are in this module. The callbacks for sockets are in `listeners`, and the callbacks
-for logs are in `maintenance.log_maintenance`. A new cluster takes its initial settings from the
+for logs are in `log_maintenance`. A new cluster takes its initial settings from the
 configuration file of its cluster leader (Kafka's controller). Read next: `config.dynamic_config`.
 """
 

@@ -53,7 +53,10 @@ DROP_RECORDS = Method[DropRecords, None]("drop-records", timeout_ms=2_000)
 
 
 def would_release_objects(remote: RemoteLog) -> bool:
-    """A log has no gaps, so dropping a local segment would delete all older records too."""
+    """Whether dropping a local segment would also delete records from the object store.
+
+    A log has no gaps, so all older records go with the segment.
+    """
     return bool(remote.spans)
 
 

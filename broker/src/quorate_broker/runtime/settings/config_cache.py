@@ -2,7 +2,7 @@
 
 Some settings are needed before the cluster's metadata is available. The file is only a copy: if it
 is missing, unreadable or from another cluster, it is ignored and written again. Read next:
-`config_publisher`.
+`maintenance.config_publisher`.
 """
 
 from __future__ import annotations
