@@ -155,8 +155,7 @@ def test_a_release_of_another_name_has_a_lease_of_its_own():
     made = charts.documents(charts.helm("template", "kafka", str(OPERATOR)).stdout)
     (role,) = [one for one in made if one["kind"] == "Role" and is_lease(one)]
     names = [rule["resourceNames"] for rule in role["rules"] if "resourceNames" in rule]
-    # The second one is that of all releases of earlier versions.
-    assert names == [["kafka-quorate-operator", "quorate-operator"]]
+    assert names == [["kafka-quorate-operator"]]
     (deployment,) = [one for one in made if one["kind"] == "Deployment"]
     environ = deployment["spec"]["template"]["spec"]["containers"][0]["env"]
     assert {"name": "QUORATE_OPERATOR_LEASE_NAME", "value": "kafka-quorate-operator"} in environ

@@ -16,6 +16,7 @@ A test with the fixture `operator` or the marker `alone` runs while no other tes
 When a test fails, what a person would look at next is added to its report.
 """
 
+import pathlib
 import subprocess
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
@@ -23,11 +24,12 @@ from typing import Any
 
 import pytest
 
-from quorate_testbed import borrowing, install, kube, polling, product
+from quorate_testbed import borrowing, extra_images, install, kube, polling, product
 from quorate_testbed import cluster as clusters
 from quorate_testbed import operator_chaos as chaos
 from quorate_testbed.shell import CommandError
 from quorate_testbed.suite import shared_cluster
+from quorate_testkit.broker import repository
 
 HERE = Path(__file__).parent
 SEED = 5
@@ -176,3 +178,12 @@ def pytest_runtest_makereport(
                 said = str(error)
             report.sections.append((f"kubectl {' '.join(words)}", said))
     return report
+
+
+@pytest.fixture
+def skipped_release(kubectl: kube.Kubectl, tmp_path: pathlib.Path) -> str:
+    """The tag of the brokers' image of the last release before the upgrade window."""
+    window = repository.PREVIOUS_RELEASE.feature_level
+    *_, release = (one for one in repository.RELEASES.values() if one.feature_level < window)
+    extra_images.load_release(release.commit, ("broker",), kubectl.cluster, tmp_path / "skipped")
+    return release.commit

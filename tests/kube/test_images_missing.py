@@ -6,8 +6,6 @@ from quorate_testbed.polling import eventually
 from quorate_testbed.product import BrokerCluster, Json, condition
 
 MISSING = "does-not-exist"
-TOO_OLD = "older"
-"""Of the release before, which cannot read the metadata of this one."""
 
 
 def uids(three: BrokerCluster) -> set[str]:
@@ -15,10 +13,11 @@ def uids(three: BrokerCluster) -> set[str]:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("version", [MISSING, TOO_OLD])
+@pytest.mark.parametrize("is_missing", [True, False], ids=["missing", "too-old"])
 def test_an_image_that_cannot_run_stops_one_broker_only_until_it_is_restored(
-    three: BrokerCluster, version: str
+    three: BrokerCluster, is_missing: bool, request: pytest.FixtureRequest
 ) -> None:
+    version = MISSING if is_missing else request.getfixturevalue("skipped_release")
     image, before = three.pod(1)["spec"]["containers"][0]["image"], uids(three)
     three.apply(version=version)
 

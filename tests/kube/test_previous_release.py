@@ -1,4 +1,4 @@
-"""The released operator and brokers are upgraded to this version, and rolled back, under load.
+"""The previous release's operator and brokers are upgraded, and rolled back, under load.
 
 The test has an operator of its own, so other tests can run meanwhile.
 """

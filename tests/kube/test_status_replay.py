@@ -17,7 +17,6 @@ from quorate_operator.model.status import BrokerClusterStatus
 from quorate_operator.model.topic import BrokerTopicStatus
 from quorate_operator.model.user import BrokerUserStatus
 from quorate_operator.names import STATUS_MANAGER
-from quorate_operator.runtime.leadership import claims
 from quorate_testbed import api_server
 from quorate_testkit.operator.objects import Json, copied
 from quorate_testkit.operator.scene import SPEC
@@ -110,28 +109,3 @@ def test_every_kind_of_status_change_is_stored_as_it_was_sent(monkeypatch, serve
     assert {kind for kind, _, _ in changes} == KINDS.keys()
     assert any(before.get("config") and not after.get("config") for _, before, after in changes)
     asyncio.run(replay(server, changes))
-
-
-async def take_over(server: api_server.ApiServer) -> None:
-    configuration = await access.configuration({"KUBECONFIG": str(server.kubeconfig)})
-    metadata = {"name": "pooled", "namespace": "default"}
-    head = {"apiVersion": kube.KINDS[model.KIND][0], "kind": model.KIND, "metadata": metadata}
-    async with contextlib.aclosing(kube.Kube(configuration)) as client:
-
-        async def write(manager: str, **status: Any) -> None:
-            await client.apply(head | {"status": status}, manager, force=True, part="/status")
-
-        await client.create(head | {"spec": SPEC})
-        await write(claims.MANAGER, operator="team/one")
-        await write(STATUS_MANAGER, pools=[{"name": "fast", "firstNodeId": 11}])
-        await write(claims.MANAGER, operator="team/one (pools)")
-        await write(claims.MANAGER, operator="team/one (pools)", operatorCandidate="team/one")
-        with pytest.raises(kube.KubeError, match="too old for a cluster with pools"):
-            await write(claims.MANAGER, operator="team/one")
-        await write(claims.MANAGER, operator="team/two (pools)")
-        await write(STATUS_MANAGER, replicas=3)
-        await write(claims.MANAGER, operator="team/one")
-
-
-def test_only_an_operator_that_knows_pools_can_take_over_a_cluster_that_has_some(server):
-    asyncio.run(take_over(server))

@@ -5,7 +5,6 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate_broker.core.metadata.records import FEATURE_LEVEL
 from quorate_testbed import images, kube
 from quorate_testbed.load import LIGHT
 from quorate_testbed.polling import eventually
@@ -72,69 +71,29 @@ def test_the_image_is_upgraded_and_brought_back_and_no_client_sees_an_error(
     figure("slowest_ack_s", written.slowest_ms / 1000)
 
 
-def skewed(aged: BrokerCluster) -> Json | None:
-    conditions = aged.status()["conditions"]
-    return next((one for one in conditions if one["reason"] == "VersionSkew"), None)
-
-
 @pytest.mark.full
-def test_an_upgrade_works_under_load_and_a_downgrade_below_the_metadata_version_is_refused(
-    kubectl: kube.Kubectl, api: Api, figure: Callable[[str, float], None]
+def test_brokers_before_the_upgrade_window_are_left_unchanged(
+    kubectl: kube.Kubectl, api: Api, skipped_release: str
 ) -> None:
     aged = BrokerCluster(kubectl, api, "aged")
-    aged.apply(version="older")
-    aged.client.start()
-    assert aged.settle()["metadataVersion"] == 2
-    with aged.load("aged") as load:
-        ahead = aged.pod_of(1)
-        aged.kubectl("set", "image", f"pod/{ahead}", f"broker={images.IMAGES['broker'].reference}")
-        drift = eventually(lambda: skewed(aged), what="a broker of another version is named")
-        assert "broker 1 runs version" in drift["message"]
-        began = time.monotonic()
-        aged.apply(version="dev")
-        eventually(rolled_to(aged, "dev"), deadline_s=ROLLED_S, what="all of them are newer")
-        figure("roll_s", time.monotonic() - began)
+    aged.apply(version=skipped_release)
 
-        def raised() -> bool:
-            return aged.settled()["metadataVersion"] == FEATURE_LEVEL
+    def is_left() -> bool:
+        cluster = aged.status()
+        assert [one["reason"] for one in cluster.get("blockedBy", [])] == ["BrokerUpgradeSkipped"]
+        return True
 
-        eventually(raised, what="what they know together is used")
-        assert skewed(aged) is None
+    def read_state() -> tuple[Json, set[str]]:
         pods = {pod["metadata"]["uid"] for pod in aged.pods("broker")}
-        aged.apply(version="older")
+        return aged.stateful_set("broker")["spec"], pods
 
-        def refused() -> bool:
-            blocked = aged.status()["blockedBy"]
-            assert [one["reason"] for one in blocked] == ["VersionTooOld"], blocked
-            return True
-
-        eventually(refused, what="it says why it does not go back")
-        load.goes_on()
-        assert {pod["metadata"]["uid"] for pod in aged.pods("broker")} == pods
-        aged.apply(version="dev")
-        aged.settle()
-        load.finish()
-    assert {pod["metadata"]["uid"] for pod in aged.pods("broker")} == pods
-
-
-@pytest.mark.full
-def test_a_downgrade_works_under_load_while_the_metadata_version_is_held_back(
-    kubectl: kube.Kubectl, api: Api, figure: Callable[[str, float], None]
-) -> None:
-    aged = BrokerCluster(kubectl, api, "held")
-    aged.apply(version="older", metadataVersion=2)
-    aged.client.start()
-    aged.settle()
-    with aged.load("held") as load:
-        for tag in ("dev", "older"):
-            aged.apply(version=tag, metadataVersion=2)
-            began = time.monotonic()
-            eventually(rolled_to(aged, tag), deadline_s=ROLLED_S, what=f"all of them run {tag}")
-            figure(f"roll_to_{tag}_s", time.monotonic() - began)
-            assert aged.status()["metadataVersion"] == 2
-            load.goes_on()
-        written = load.finish()
-    figure("slowest_ack_s", written.slowest_ms / 1000)
+    eventually(is_left, deadline_s=ROLLED_S, what="the operator names the step")
+    before = read_state()
+    generation = aged.status()["observedGeneration"]
+    aged.apply(version="dev")
+    eventually(lambda: aged.status()["observedGeneration"] > generation, what="the edit is seen")
+    assert is_left()
+    assert read_state() == before
 
 
 @pytest.mark.full

@@ -396,7 +396,7 @@ class BrokerWatches(following.Brokers):
         except (OSError, TimeoutError, ValueError):
             return None
         # The machines' settings are the simulator's, not the spec's.
-        return view and dataclasses.replace(view, feature_level=0, config={}, config_version=0)
+        return view and dataclasses.replace(view, config={}, config_version=0)
 
 
 class AdminCalls(Caller):

@@ -2981,7 +2981,7 @@ spec:
                 type: string
                 maxLength: 253
               operator:
-                description: Lease of the operator that manages the cluster, and `(pools)` if it has any.
+                description: Lease of the operator that manages the cluster.
                 type: string
                 maxLength: 320
               operatorCandidate:
@@ -3636,7 +3636,7 @@ spec:
                   state:
                     description: '`Owner`: the brokers may write and delete. `NotOwner`: another copy
                       of this cluster owns the store. `WrongStore`: a broker sees another store, or none.
-                      `Unverified`: a broker could not check the store yet. Older brokers report no state.'
+                      `Unverified`: a broker could not check the store yet.'
                     type: string
                     enum:
                     - Owner
@@ -3949,10 +3949,6 @@ spec:
                 description: URL of the schema registry inside Kubernetes. Set only if it is enabled.
                 type: string
                 maxLength: 253
-            x-kubernetes-validations:
-            - message: 'this operator is too old for a cluster with pools: upgrade it'
-              rule: '!has(self.pools) || !has(self.operator) || !has(oldSelf.operator) || self.operator
-                == oldSelf.operator || self.operator.endsWith('' (pools)'')'
             default:
               observedGeneration: -1
         x-kubernetes-validations:

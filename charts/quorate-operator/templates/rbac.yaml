@@ -13,10 +13,10 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # The replicas read and renew the Lease.{{ if ne $name "quorate-operator" }} Earlier versions used the second name for every Helm release.{{ end }}
+  # The replicas read and renew the Lease.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    resourceNames: [{{ $name }}{{ if ne $name "quorate-operator" }}, quorate-operator{{ end }}]
+    resourceNames: [{{ $name }}]
     verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

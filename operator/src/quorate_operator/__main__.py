@@ -40,8 +40,7 @@ from quorate_operator.runtime import health, passes
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster.certificates import RANDOMNESS
 from quorate_operator.runtime.health import HealthMonitor, PortTaken
-from quorate_operator.runtime.leadership.lease import LeaseLost
-from quorate_operator.runtime.leadership.leases import Leases
+from quorate_operator.runtime.leadership.lease import Lease, LeaseLost
 from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
 from quorate_operator.runtime.watches import handlers, resource_index
 from quorate_operator.runtime.watches.deleted_namespaces import DeletedNamespaces
@@ -119,13 +118,13 @@ async def run(settings: Settings, clock: Clock) -> None:
         asyncio.TaskGroup() as group,
     ):
         beat = group.create_task(_record_heartbeats(health_monitor))
-        leases = Leases(unguarded, place, settings.identity, clock)
-        health_monitor.describe = leases.describe
-        if await _wait_for_lease(group, leases, health_monitor, stop):
-            keeper = group.create_task(leases.keep())
-            await _run_as_active(target, settings, clock, health_monitor, leases, stop)
+        lease = Lease(unguarded, place, settings.identity, clock)
+        health_monitor.describe = lease.describe
+        if await _wait_for_lease(group, lease, health_monitor, stop):
+            keeper = group.create_task(lease.keep())
+            await _run_as_active(target, settings, clock, health_monitor, lease, stop)
             keeper.cancel()
-            await leases.release()
+            await lease.release()
         beat.cancel()
 
 
@@ -139,10 +138,10 @@ def _stop_by_signal() -> asyncio.Event:
 
 
 async def _wait_for_lease(
-    group: asyncio.TaskGroup, leases: Leases, health_monitor: HealthMonitor, stop: asyncio.Event
+    group: asyncio.TaskGroup, lease: Lease, health_monitor: HealthMonitor, stop: asyncio.Event
 ) -> bool:
     """Waits for the lease. Returns False if the process was stopped first."""
-    waiting = group.create_task(leases.acquire())
+    waiting = group.create_task(lease.acquire())
     stopping = group.create_task(stop.wait())
     health_monitor.standby = True
     await asyncio.wait([waiting, stopping], return_when=asyncio.FIRST_COMPLETED)
@@ -160,11 +159,11 @@ async def _run_as_active(
     settings: Settings,
     clock: Clock,
     health_monitor: HealthMonitor,
-    leases: Leases,
+    lease: Lease,
     stop: asyncio.Event,
 ) -> None:
     async with (
-        contextlib.aclosing(Kube(target.configuration, leases.may_write)) as kube,
+        contextlib.aclosing(Kube(target.configuration, lease.may_write)) as kube,
         contextlib.aclosing(Kube.for_watches(target.configuration)) as watcher,
         Brokers() as brokers,
         asyncio.TaskGroup() as group,
@@ -178,7 +177,7 @@ async def _run_as_active(
         versions = SecretVersions(kube)
         mirror_secrets = SecretVersions(kube)
         resources = passes.PassResources(
-            leases.name,
+            lease.where,
             settings.namespaces,
             image,
             kube,

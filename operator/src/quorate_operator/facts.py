@@ -89,10 +89,10 @@ class Member:
     """
     tiered_storage_error: str = ""
     """Why the broker cannot use the object store for tiered topics, or empty."""
-    disk_wanted_bytes: int | None = None
-    """The size that the reporting broker's disk needs; 0 if it suffices, None for older brokers."""
-    advertised: Mapping[str, str] | None = None
-    """The address that clients are given for each listener. Older brokers report None."""
+    disk_wanted_bytes: int = 0
+    """The size that the reporting broker's disk needs, or 0 if it suffices."""
+    advertised: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The address that clients are given for each listener."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -124,9 +124,7 @@ class View:
     config_version: int = 0
     """The version of `config`. While it is 0, the brokers use the settings in their files."""
     replicated_leaderless: bool = True
-    """Whether any partition with more than one replica has no leader. The default is True, because
-    older brokers do not report this field.
-    """
+    """Whether any partition with more than one replica has no leader."""
     under_replicated: bool = False
     """Whether any partition has a replica that is not in sync."""
     unwritable: bool = False
@@ -134,29 +132,27 @@ class View:
     departed: tuple[int, ...] = ()
     """The decommissioned node ids. An id must be recommissioned before a broker can join with it
     again."""
-    departures: Mapping[int, int] | None = None
+    departures: Mapping[int, int] = dataclasses.field(default_factory=dict)
     """The brokers whose removal is announced, each with the milliseconds for which it stays after
-    its last replica. None if the brokers or their feature level are too old for announcements."""
+    its last replica."""
     room: Room | None = None
     """Only the cluster leader reports it, between an announcement and the decommission."""
     mirrors: int = 0
     """The number of mirrors that copy into the cluster."""
     topics_version: int = 0
-    """A version that changes whenever a topic is created, changed or deleted. Older brokers report
-    0.
-    """
+    """A version that changes whenever a topic is created, changed or deleted."""
     users_version: int = 0
-    """A version that changes with credentials, ACLs or quotas. Older brokers report 0."""
+    """A version that changes with credentials, ACLs or quotas."""
     store_holds_records: bool | None = None
-    """Whether tiered topics have records in the object store. Older brokers report None."""
+    """Whether tiered topics have records in the object store, or None if that is unknown."""
     exceeded_replica_limits: Mapping[int, int] = dataclasses.field(default_factory=dict)
     """The limit of each broker that has more partition replicas than that, by node id."""
-    failure_points: tuple[FailurePoint, ...] | None = None
-    """The single points of failure. Older brokers report None."""
-    findings: tuple[Finding, ...] | None = None
-    """The brokers' diagnosis. Older brokers report None."""
+    failure_points: tuple[FailurePoint, ...] = ()
+    """The single points of failure."""
+    findings: tuple[Finding, ...] = ()
+    """The brokers' diagnosis."""
     balancer: BalancerStatus | None = None
-    """Only the cluster leader reports moves and problems. Older brokers report None."""
+    """Only the cluster leader reports moves and problems."""
     short_internal_topics: tuple[str, ...] = ()
     """The internal topics that have fewer replicas than a cluster of this size gives them."""
 
@@ -311,9 +307,8 @@ class Survey:
     """Partitions with a leader and three or more replicas, all in sync, may be omitted."""
     stuck: Mapping[int, str]
     """Why a draining broker's replicas cannot be moved, by node id."""
-    departed: tuple[int, ...] | None = ()
-    """The ids of brokers that have left and may not join. None if the leader's version is too old
-    to report these ids."""
+    departed: tuple[int, ...] = ()
+    """The ids of brokers that have left and may not join."""
     awaiting_dns: tuple[int, ...] = ()
     """The ids of live brokers whose DNS records are missing or outdated."""
     awaiting_leadership: tuple[int, ...] = ()
@@ -384,8 +379,8 @@ class Topic:
     config: Mapping[str, str]
     """The topic-level settings."""
     internal: bool = False
-    is_resizing: bool | None = False
-    """Whether partitions are gaining or losing replicas; None if the brokers are too old to say."""
+    is_resizing: bool = False
+    """Whether partitions are gaining or losing replicas."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -54,6 +54,4 @@ class ProcessorFacts:
     reports: Mapping[str, ProcessorReport] = dataclasses.field(default_factory=dict)
     is_complete: bool = False
     """Whether every running node has had the time to report to the cluster leader."""
-    is_supported: bool | None = None
-    """Whether the brokers' version supports processors, or None if no broker has responded."""
     missing_config_maps: frozenset[str] = frozenset()

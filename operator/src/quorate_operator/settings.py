@@ -27,7 +27,7 @@ DEFAULT_REQUESTS: Final = (
 )
 LEVELS: Final = ("debug", "info", "warning", "error")
 LEASE_NAME: Final = "quorate-operator"
-"""The default name of the lease. Earlier operator versions always used this name."""
+"""The default name of the lease."""
 _LABEL: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 

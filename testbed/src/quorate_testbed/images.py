@@ -46,9 +46,6 @@ class Image:
     dockerfile: str
     project: str
     package: str
-    tag: str = "quorate-{name}:dev"
-    on: str = ""
-    """The image of which it is only one layer more."""
     program: str = ""
     """One of `programs.toml`, which it is made for. Only the tests that use it build such an
     image."""
@@ -57,7 +54,7 @@ class Image:
 
     @property
     def short(self) -> str:
-        return self.tag.format(name=self.name)
+        return f"quorate-{self.name}:dev"
 
     @property
     def reference(self) -> str:
@@ -74,7 +71,6 @@ IMAGES = {
             "quorate_broker",
             has_extension=True,
         ),
-        Image("older", "testbed/older/Dockerfile", "", "", "quorate-broker:older", on="broker"),
         Image("operator", "testbed/operator/Dockerfile", "quorate-operator", "quorate_operator"),
         Image("client", "testbed/client/Dockerfile", "quorate-testbed", ""),
         Image("gateway", "testbed/gateway/Dockerfile", "", "", program="traefik"),
@@ -102,13 +98,10 @@ def build_and_load(target: cluster.Cluster, names: Sequence[str] = EVERY) -> Non
 
 
 def build_all(names: Sequence[str] = EVERY) -> dict[Image, Path]:
-    """Build them side by side, and one that stands on another after that one."""
-    found: dict[Image, Path] = {}
+    """Build them side by side."""
+    images = [IMAGES[name] for name in names]
     with ThreadPoolExecutor() as threads:
-        for stands in (False, True):
-            images = [IMAGES[name] for name in names if bool(IMAGES[name].on) is stands]
-            found |= zip(images, threads.map(build, images), strict=True)
-    return found
+        return dict(zip(images, threads.map(build, images), strict=True))
 
 
 def build(image: Image) -> Path:
@@ -116,9 +109,7 @@ def build(image: Image) -> Path:
     file with the hash of its inputs."""
     if cluster.provider_name() == "kind":
         return _build_with_docker(image)
-    if image.on:
-        build(IMAGES[image.on])
-    root = f"localhost/{IMAGES[image.on].short}" if image.on else base.name()
+    root = base.name()
     stamp = _stamp(image.name)
     layout = paths.cache() / "images" / "layout"
     key = _key(image, root)
@@ -164,7 +155,7 @@ def _has_stamp(image: Image, key: str) -> bool:
 
 def _extension_key(image: Image) -> str:
     """Waits until the image's extension is compiled. Returns "" for an image without it."""
-    return native.identify() if IMAGES[image.on or image.name].has_extension else ""
+    return native.identify() if image.has_extension else ""
 
 
 def build_key(name: str) -> str:
@@ -212,16 +203,13 @@ def add_sources(image: Image, directory: Path) -> None:
 
 
 def _build_with_docker(image: Image) -> Path:
-    if image.on:
-        _build_with_docker(IMAGES[image.on])
     stamp = _stamp(image.name)
     key = _key(image, "docker")
     if not (_has_stamp(image, key) and _in_engine(image)):
         with step(f"Build {image.short} with Docker"):
             context = make_context(image, paths.cache() / "contexts" / image.name)
             dockerfile = paths.REPOSITORY / image.dockerfile
-            under = ["--build-arg", f"BASE={IMAGES[image.on].short}"] if image.on else []
-            command = ["docker", "build", "--tag", image.short, "--file", dockerfile, *under]
+            command = ["docker", "build", "--tag", image.short, "--file", dockerfile]
             run([*command, context], timeout_s=1800)
             stamp.parent.mkdir(exist_ok=True)
             stamp.write_text(key + _extension_key(image))
@@ -238,8 +226,6 @@ def _key(image: Image, root: str) -> str:
     files = [paths.REPOSITORY / image.dockerfile]
     if image.package:
         files += list(_sources(paths.REPOSITORY / image.package.split("_")[1]))
-    if image.on:
-        return paths.hash_files(files, paths.REPOSITORY, _key(IMAGES[image.on], root))
     if image.program:
         return paths.hash_files(files, paths.REPOSITORY, root, binaries.program(image.program).name)
     recipe = (SCRIPT, PYTHON, f"{native.MACHINE}-{LIBC}", root, _requirements(image))

@@ -26,7 +26,8 @@ ANSWERS: dict[str, tuple[int, Any]] = {
     ),
     "GET /v1/cluster/health_overview": (
         200,
-        {"controller_id": 1, "term": 4, "cluster_id": "id-1", "nodes_down": [2], "departed": [4]},
+        {"controller_id": 1, "term": 4, "cluster_id": "id-1", "nodes_down": [2], "departed": [4]}
+        | {"nodes_awaiting_dns": [], "nodes_awaiting_leadership": []},
     ),
     "GET /v1/partitions?at_risk=true": (
         200,
@@ -152,17 +153,17 @@ def test_a_change_that_needs_a_higher_feature_level_is_tried_again(error):
 
 
 @pytest.mark.parametrize(
-    ("status", "body", "is_supported"),
+    ("status", "body", "is_complete"),
     [
         (200, {"is_complete": True, "processors": []}, True),
-        (200, {"processors": [{}]}, None),
+        (200, {"processors": [{}]}, False),
         (404, {}, False),
-        (503, {}, None),
+        (503, {}, False),
     ],
 )
-def test_only_a_missing_route_means_that_processors_are_unsupported(status, body, is_supported):
+def test_only_a_valid_response_reports_on_the_processors(status, body, is_complete):
     async def story() -> None:
         async with asking(**{"GET /v1/processors": (status, body)}) as (_, admin):
-            assert (await admin.processors(HOST)).is_supported is is_supported
+            assert (await admin.processors(HOST)).is_complete is is_complete
 
     asyncio.run(story())

@@ -57,7 +57,7 @@ def test_a_refused_setting_with_an_emoji_is_reported(scene):
     async def story():
         async with running_reconciler(scene, over_http=True) as harness:
             await harness.converge()
-            harness.says = [scene.view(2, 5, feature_level=3, config_version=1)] * 3
+            harness.says = [scene.view(2, 5, config_version=1)] * 3
             harness.admin.bad = {"num.partitions": "'🚀' is no number"}
             harness.edit(config={"num.partitions": "🚀"})
             await harness.run()

@@ -23,7 +23,7 @@ kind: ConfigMap
 metadata:
   annotations:
     quorate.dev/cluster-id: 11111111-1111-1111-1111-111111111111
-    quorate.dev/applied: c77c81aecdedaec7
+    quorate.dev/applied: 9ad8f022c9094f0b
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -109,7 +109,7 @@ data:
 
     "authentication" = "none"
 
-    "advertised" = "{told}"
+    "advertised" = "{pod_info}"
 
 
     [[listeners]]
@@ -135,7 +135,7 @@ data:
 
     "authentication" = "none"
 
-    "advertised" = "{told}"
+    "advertised" = "{pod_info}"
 
     '
   flanking.toml: '# Written by the Quorate operator; edit the BrokerCluster instead.

@@ -129,10 +129,12 @@ def test_the_operator_reads_each_value_as_a_broker_does():
                 assert row.check(node_settings.parse(name, text)) == expected, (name, text)
 
 
-def test_a_release_adds_only_the_settings_that_earlier_releases_lack(tmp_path, monkeypatch):
+def test_a_release_moves_the_upgrade_window_to_the_previous_minor_version(tmp_path, monkeypatch):
     file = tmp_path / "releases.json"
-    file.write_text('{"0.3.0": {"level": 1, "added": ["seeds"]}}')
+    row = {"level": 1, "settings": ["seeds"]}
+    file.write_text(json.dumps(dict.fromkeys(("0.8.0", "0.9.0", "0.9.1"), row)))
     monkeypatch.setattr(released_settings, "FILE", file)
-    released_settings.add("9.9.9")
-    added = json.loads(file.read_text())["9.9.9"]["added"]
-    assert {"seeds", "cluster.id"} & set(added) == {"cluster.id"}
+    released_settings.add("0.10.0")
+    releases = json.loads(file.read_text())
+    assert list(releases) == ["0.9.0", "0.9.1", "0.10.0"]
+    assert {"seeds", "cluster.id"} <= set(releases["0.10.0"]["settings"])

@@ -90,8 +90,7 @@ class World:
     async def reconcile(self, key, views):
         spec = BrokerClusterSpec.model_validate(self.spec)
         view = brokers.parse(self.target.get(1, "/v1/watch"))
-        found = {"mirrors": view.mirrors, "feature_level": view.feature_level}
-        return Result(exists=True, managed=ManagedCluster(spec, "leader", **found))
+        return Result(exists=True, managed=ManagedCluster(spec, "leader", mirrors=view.mirrors))
 
     def run(self):
         kube, clock = self.api.kube, self.api.clock

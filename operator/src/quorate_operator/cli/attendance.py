@@ -19,7 +19,6 @@ import json
 from typing import Any, Final
 
 from quorate_operator.cli.talk import CommandFailed, Kubectl
-from quorate_operator.model.pools import KNOWS_POOLS
 from quorate_operator.settings import LEASE_NAME
 
 Json = dict[str, Any]
@@ -53,7 +52,7 @@ def find_absence(kubectl: Kubectl, cluster: Json | None, now: datetime.datetime)
 
 def _named_lease(kubectl: Kubectl, named: str) -> Json | None:
     """Returns the lease, or None if it is missing or the user may not read it."""
-    namespace, _, name = named.removesuffix(KNOWS_POOLS).partition("/")
+    namespace, _, name = named.partition(" ")[0].partition("/")
     try:
         found: Json = json.loads(
             kubectl("get", "lease", name, f"--namespace={namespace}", "--output=json")

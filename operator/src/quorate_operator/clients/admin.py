@@ -12,7 +12,6 @@ evaluate the survey.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol, TypeVar
@@ -60,10 +59,6 @@ class ConfigRefused(AdminError):
     def __init__(self, problems: Mapping[str, str]) -> None:
         super().__init__("; ".join(f"{name}: {why}" for name, why in problems.items()))
         self.problems = dict(problems)
-
-
-class Unsupported(AdminError):
-    """The broker's version does not have the required Admin API endpoint."""
 
 
 class Refused(AdminError):
@@ -123,7 +118,7 @@ class Admin(Protocol):
         """Returns the reports of all processors. The result is empty if the request fails."""
 
     async def topics(self, host: str) -> Mapping[str, Topic]:
-        """Returns all topics by name. Raises AdminError or Unsupported."""
+        """Returns all topics by name. Raises AdminError."""
 
     async def change_topics(
         self, host: str, changes: Iterable[TopicChange]
@@ -134,7 +129,7 @@ class Admin(Protocol):
         """Returns a map from user name to user, for all users that have credentials, ACLs or
         quotas.
 
-        Raises AdminError or Unsupported.
+        Raises AdminError.
         """
 
     async def change_users(
@@ -227,8 +222,6 @@ class HttpAdmin:
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 status, body = await self._send("GET", host, "/v1/processors")
-            if status == 404:
-                return ProcessorFacts(is_supported=False)
             return processors.parse(json.loads(body)) if status == 200 else ProcessorFacts()
         except (AdminError, TimeoutError, ValueError, KeyError, TypeError):
             return ProcessorFacts()
@@ -250,9 +243,7 @@ class HttpAdmin:
 
     async def users(self, host: str) -> Mapping[str, User]:
         found = await self._list(host, "users")
-        groups = []
-        with contextlib.suppress(Unsupported):
-            groups = await self._list(host, "user_groups")
+        groups = await self._list(host, "user_groups")
         try:
             return users.read_users(found, groups)
         except (ValueError, KeyError, TypeError) as error:
@@ -309,8 +300,6 @@ class HttpAdmin:
 
     async def mirrors(self, host: str) -> Mapping[str, Mirror]:
         status, body = await self._send("GET", host, "/v1/mirrors")
-        if status == 404:
-            raise Unsupported("The brokers' version cannot mirror topics: upgrade the brokers.")
         return {one.name: one for one in _parse(MirrorListing, status, body).mirrors}
 
     async def change_mirror(self, host: str, method: str, path: str, body: Json) -> Mirror:
@@ -325,10 +314,6 @@ class HttpAdmin:
     async def _list(self, host: str, what: str) -> list[Json]:
         """Lists all topics or all users of the cluster."""
         status, found = await self._send("GET", host, f"/v1/{what}")
-        if status == 404:
-            raise Unsupported(
-                f"The brokers' version cannot manage {what} as resources: upgrade the brokers."
-            )
         if status != 200:
             raise AdminError(_message(status, found))
         try:
@@ -387,8 +372,7 @@ def _parse(kind: type[M], status: int, body: bytes) -> M:
 
 def _change_error(found: Json) -> ChangeError:
     """Parses an error. UNSUPPORTED_VERSION is retriable, because it only means that the cluster's
-    feature level has not been raised yet. In a new cluster, the level rises within seconds. During
-    an upgrade, it rises once all brokers are upgraded.
+    feature level has not been raised yet. It rises once all brokers are upgraded.
     """
     is_early = found.get("error") == "UNSUPPORTED_VERSION"
     return ChangeError(str(found["message"]), bool(found["retriable"]) or is_early)
@@ -402,7 +386,7 @@ def _topic(found: Json) -> Topic:
         replicas=int(found["replication_factor"]),
         config={str(name): str(value) for name, value in found["config"].items()},
         internal=bool(found["internal"]),
-        is_resizing=bool(found["resizing_partitions"]) if "resizing_partitions" in found else None,
+        is_resizing=bool(found["resizing_partitions"]),
     )
 
 
@@ -418,8 +402,8 @@ def survey(members: Any, health: Any, partitions: Any, drains: dict[int, Any]) -
         leader=LeaderTerm(int(health["controller_id"]), int(health["term"])),
         members=ids,
         nodes_down=_ids(health["nodes_down"]),
-        awaiting_dns=_ids(health.get("nodes_awaiting_dns", ())),
-        awaiting_leadership=_ids(health.get("nodes_awaiting_leadership", ())),
+        awaiting_dns=_ids(health["nodes_awaiting_dns"]),
+        awaiting_leadership=_ids(health["nodes_awaiting_leadership"]),
         partitions=tuple(
             Partition(
                 f"{partition['ns']}/{partition['topic']}/{int(partition['partition_id'])}",
@@ -430,7 +414,7 @@ def survey(members: Any, health: Any, partitions: Any, drains: dict[int, Any]) -
             )
             for partition in partitions
         ),
-        departed=_ids(health["departed"]) if "departed" in health else None,
+        departed=_ids(health["departed"]),
         replicas_left=sum(int(one["replicas_left"]) for one in drains.values()),
         bytes_copied=sum(
             int(it["bytes_moved"]) for one in drains.values() for it in one.get("partitions", ())
@@ -444,12 +428,11 @@ def survey(members: Any, health: Any, partitions: Any, drains: dict[int, Any]) -
 
 
 def _describe_stuck_partitions(drain: Any) -> str:
-    """Describes the partitions that a drain cannot move, or returns "" if there are none. Older
-    brokers do not report lost partitions."""
+    """Describes the partitions that a drain cannot move, or returns "" if there are none."""
     return "; ".join(
         (
             *(f"no other broker can take {one}" for one in drain["allocation_failures"]),
-            *(f"{one} was lost with its disks" for one in drain.get("lost_partitions", ())),
+            *(f"{one} was lost with its disks" for one in drain["lost_partitions"]),
         )
     )
 

@@ -19,7 +19,7 @@ _MAX_COUNT: Final = 2**53
 def parse(body: Any) -> ProcessorFacts:
     """Raises KeyError, TypeError or ValueError if the response is invalid."""
     reports = {str(row["name"]): _parse_report(row) for row in body["processors"]}
-    return ProcessorFacts(reports, is_complete=bool(body["is_complete"]), is_supported=True)
+    return ProcessorFacts(reports, is_complete=bool(body["is_complete"]))
 
 
 def _parse_report(row: Any) -> ProcessorReport:

@@ -1,8 +1,8 @@
 """Parses a broker's response to `GET /v1/watch`.
 
 Most fields have the name and type that they have in `facts.View`, so pydantic validates them
-directly. A field that is null, or that an older broker omits, gets its default. Fields that a newer
-broker adds are ignored.
+directly. A field that is null or missing gets its default, so that even the response of a broker
+outside the upgrade window yields its feature level. Unknown fields are ignored.
 """
 
 from __future__ import annotations
@@ -29,23 +29,20 @@ def parse(body: Any) -> View:
             "exceeded_replica_limits": {
                 one["node_id"]: one["limit"] for one in body.get("too_many_replicas") or ()
             },
-            "departures": _departures(body.get("departures")),
-            "failure_points": body.get("single_points_of_failure"),
-            "findings": body.get("findings") and body["findings"][:MAX_FINDINGS],
+            "departures": {
+                one["node_id"]: one["linger_ms"] for one in body.get("departures") or ()
+            },
+            "failure_points": body.get("single_points_of_failure") or (),
+            "findings": (body.get("findings") or ())[:MAX_FINDINGS],
         }
         return _VIEW.validate_python(fields)
     except (AttributeError, KeyError, TypeError, pydantic.ValidationError) as error:
         raise ValueError(f"invalid response from /v1/watch: {error!r}") from error
 
 
-def _departures(rows: list[Json] | None) -> dict[int, int] | None:
-    return None if rows is None else {one["node_id"]: one["linger_ms"] for one in rows}
-
-
 def _member(row: Json) -> Json:
     is_draining = row.get("membership_status") == "draining"
-    derived = {"draining": is_draining, "advertised": row.get("advertised")}
-    return {"incarnation": "", "version": "", **_without_nulls(row), **derived}
+    return {"incarnation": "", "version": "", **_without_nulls(row), "draining": is_draining}
 
 
 def _without_nulls(row: Json) -> Json:

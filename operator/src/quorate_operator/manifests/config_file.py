@@ -37,7 +37,12 @@ DATA_DIR: Final = "/var/lib/quorate"
 POD_INFO_DIR: Final = "/etc/quorate-told"
 ANY_HOST: Final = "::"
 """Listens on all of the pod's IPv6 and IPv4 addresses, or only IPv4 if the kernel lacks IPv6."""
-_ANY_HOST_BEFORE: Final = "0.0.0.0"
+_DIGEST_SPELLINGS: Final = {
+    f'host" = "{ANY_HOST}"': 'host" = "0.0.0.0"',
+    f'"advertised" = "{listeners.ASSIGNED_ADDRESS}"': '"advertised" = "{told}"',
+}
+"""How two values are spelled in the text that is digested. The digest is a stored format: each pod
+has it, and the operator finds the pod's spec and listeners by it (`plan/running_specs.py`)."""
 _INTEGER: Final = re.compile(r"[+-]?(0|[1-9][0-9]*)")
 _DECIMAL: Final = re.compile(r"[+-]?(0|[1-9][0-9]*)\.[0-9]+")
 _FLANKING_SETTINGS: Final = (
@@ -123,7 +128,7 @@ def brokers_template(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = 
         }
     )
     mode = security.REQUIRE if rpc_ssl_mode else ""
-    return _with_legacy_host(brokers(security.without_dynamic_fields(asked), names, "", (), mode))
+    return _spell_for_digest(brokers(security.without_dynamic_fields(asked), names, "", (), mode))
 
 
 def flanking(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = "") -> str:
@@ -144,7 +149,7 @@ def flanking(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = "") -> s
 def flanking_template(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = "") -> str:
     """Returns the part of the file that flanking nodes read only at startup: everything except the
     logging settings."""
-    return _with_legacy_host(
+    return _spell_for_digest(
         flanking(spec.model_copy(update={"logging": Logging()}), names, rpc_ssl_mode)
     )
 
@@ -174,13 +179,10 @@ def _split(text: str) -> Iterator[tuple[str, str]]:
         yield "", f"\n[[{tables}"
 
 
-def _with_legacy_host(text: str) -> str:
-    """Replaces the listen address `::` with `0.0.0.0` before the file is hashed.
-
-    Earlier operator versions wrote `0.0.0.0`. Keeping the hash unchanged avoids a rolling restart
-    after an operator upgrade.
-    """
-    return text.replace(f'host" = "{ANY_HOST}"', f'host" = "{_ANY_HOST_BEFORE}"')
+def _spell_for_digest(text: str) -> str:
+    for written, digested in _DIGEST_SPELLINGS.items():
+        text = text.replace(written, digested)
+    return text
 
 
 def node_settings(spec: BrokerClusterSpec) -> dict[str, str]:

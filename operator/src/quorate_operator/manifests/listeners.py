@@ -29,7 +29,7 @@ from quorate_operator.names import Names
 
 DUAL_STACK: Final = "PreferDualStack"
 """The IP family policy of every Service: IPv4 and IPv6, where both are available."""
-ASSIGNED_ADDRESS: Final = "{told}"  # older broker images do not know the alias {pod_info}
+ASSIGNED_ADDRESS: Final = "{pod_info}"
 """The placeholder that makes a broker read its advertised address from a pod annotation. The
 operator writes that annotation once Kubernetes has assigned the address."""
 SERVICE_TYPES: Final = {

@@ -27,7 +27,7 @@ class SecretVolume(NamedTuple):
 def broker_settings(spec: BrokerClusterSpec) -> Values:
     """Returns the settings `object.store.*` and `restore.*`. A cluster without a store has none.
 
-    Older brokers reject settings that they do not know, so default values are left out.
+    Default values are left out, so that a new setting does not change the digest of the file.
     """
     found: dict[str, str | bool | list[str] | None] = {}
     for use, store in _stores(spec):

@@ -77,7 +77,7 @@ LIVENESS_PROBE: Final[Json] = {
     "failureThreshold": 3,
     "terminationGracePeriodSeconds": 10,  # a frozen process does not handle SIGTERM
 }
-"""Restarts a frozen node. Older images have neither the file nor the module, and always pass."""
+"""Restarts a frozen node. The probe passes until the node has written the file."""
 _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
 

@@ -1,7 +1,7 @@
 """Derives the settings and URLs of the schema registry.
 
-A cluster without the registry gets none of these settings, so its files stay valid for older
-brokers. `mode` is the step of enabling TLS, as in `security.py`.
+A cluster without the registry gets none of these settings. `mode` is the step of enabling TLS, as
+in `security.py`.
 
 This module does no I/O.
 """

@@ -275,7 +275,7 @@ class ObjectStoreStatus(Model):
         description=(
             "`Owner`: the brokers may write and delete. `NotOwner`: another copy of this cluster"
             " owns the store. `WrongStore`: a broker sees another store, or none. `Unverified`: a"
-            " broker could not check the store yet. Older brokers report no state."
+            " broker could not check the store yet."
         ),
     )
     holds_records: bool | None = Field(

@@ -17,7 +17,7 @@ def rule(expression: str, sentence: str) -> dict[str, str]:
 
 
 def new_rule(expression: str, sentence: str, unchanged: str) -> dict[str, Any]:
-    """Builds a validation rule for a field that earlier releases did not validate.
+    """Builds a validation rule that stored resources do not have to pass.
 
     Existing resources may already violate such a rule, and users must still be able to update them.
     The rule therefore also passes if the update leaves the field unchanged. The argument

@@ -52,7 +52,7 @@ class Mirror(Model):
     topics: tuple[MirroredTopic, ...]
     skipped: tuple[MirroredTopic, ...]
     role: str = ""
-    """`primary` or `standby`, as the brokers have stored it. Older brokers report none."""
+    """`primary` or `standby`, as the brokers have stored it."""
     needs_role: bool = False
 
     def topics_in(self, *states: str) -> list[MirroredTopic]:

@@ -2,7 +2,8 @@
 
 A change of such a setting in `spec.config` restarts the brokers. All other settings are stored in
 the cluster's metadata (`plan/rollout/config.py`). `make generate` writes `node_settings.json` from
-the broker's definitions. `released_settings.json` has the settings that each release has added.
+the broker's definitions. `released_settings.json` has the settings of the releases that this
+operator manages.
 """
 
 from __future__ import annotations
@@ -10,7 +11,6 @@ from __future__ import annotations
 import contextlib
 import importlib.resources
 import json
-from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 
@@ -31,15 +31,13 @@ class Release(NamedTuple):
     """The names of all settings that the release accepts in its file."""
 
 
-def _read_releases() -> Iterator[Release]:
-    known: frozenset[str] = frozenset()
-    for version, release in json.loads((_FOLDER / "released_settings.json").read_bytes()).items():
-        known |= frozenset(release["added"])
-        yield Release(version, release["level"], known)
-
-
 _FOLDER: Final = importlib.resources.files("quorate_operator.model")
-RELEASES: Final = tuple(_read_releases())
+RELEASES: Final = tuple(
+    Release(version, row["level"], frozenset(row["settings"]))
+    for version, row in json.loads((_FOLDER / "released_settings.json").read_bytes()).items()
+)
+OLDEST_RELEASE: Final = RELEASES[0]
+"""The release with which the upgrade window begins (`plan/upgrade_window.py`)."""
 _TABLE: Final = _FOLDER / "node_settings.json"
 ROWS: Final = {name: Row(*row) for name, row in json.loads(_TABLE.read_bytes()).items()}
 _MAX_INT64: Final = 2**63 - 1

@@ -28,8 +28,6 @@ from quorate_operator.model.pods import Scheduling
 
 MAX_POOLS: Final = 16
 """The CRD's rules compare each pool with each other pool, and the API server limits their cost."""
-KNOWS_POOLS: Final = " (pools)"
-"""The end of `status.operator` while a cluster has pools (`runtime/leadership/claims.py`)."""
 _Size = Annotated[str, Field(min_length=1, max_length=32, pattern=QUANTITY_PATTERN)]
 _NO_BROKERS: Final = (
     "replicas must be between 1 and 99, unless a pool has brokers: a cluster needs at least one"
@@ -187,8 +185,3 @@ RESOURCE_RULES: Final = (
     ),
 )
 """The rules that read the resource's name or status."""
-TAKEOVER_RULE: Final = rule(
-    "!has(self.pools) || !has(self.operator) || !has(oldSelf.operator)"
-    f" || self.operator == oldSelf.operator || self.operator.endsWith('{KNOWS_POOLS}')",
-    "this operator is too old for a cluster with pools: upgrade it",
-)

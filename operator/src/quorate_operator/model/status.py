@@ -13,14 +13,14 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 
-from pydantic import ConfigDict, Field
+from pydantic import Field
 
 from quorate_operator.model import LAST_BROKER_ID
 from quorate_operator.model.backup_fields import BackupSummary, ObjectStoreStatus, RecoveryStatus
 from quorate_operator.model.balancing import MAX_FAILURE_POINTS, BalancerStatus, FailurePoint
-from quorate_operator.model.base import QUANTITY_PATTERN, Model, list_map, rules
+from quorate_operator.model.base import QUANTITY_PATTERN, Model, list_map
 from quorate_operator.model.findings import MAX_FINDINGS, Finding
-from quorate_operator.model.pools import TAKEOVER_RULE, PoolStatus
+from quorate_operator.model.pools import PoolStatus
 from quorate_operator.model.processors import MAX_PROCESSORS, ProcessorStatus
 
 Text = Annotated[str, Field(max_length=253)]
@@ -367,7 +367,7 @@ class BrokerClusterStatus(Model):
     operator: Annotated[str, Field(max_length=320)] | None = Field(
         default=None,
         exclude=True,  # written by `runtime/leadership/claims.py`
-        description="Lease of the operator that manages the cluster, and `(pools)` if it has any.",
+        description="Lease of the operator that manages the cluster.",
     )
     operator_candidate: Annotated[str, Field(max_length=600)] | None = Field(
         default=None,
@@ -495,8 +495,6 @@ class BrokerClusterStatus(Model):
         default=None,
         description="URL of the schema registry inside Kubernetes. Set only if it is enabled.",
     )
-
-    model_config = ConfigDict(json_schema_extra=rules(TAKEOVER_RULE))
 
     def dump(self) -> dict[str, Any]:
         return _dump(self)

@@ -15,6 +15,8 @@ import enum
 from collections.abc import Iterable
 from typing import Final
 
+from quorate_operator.model.node_settings import OLDEST_RELEASE
+
 
 class Reason(enum.StrEnum):
     """A reason to wait. Its value appears in conditions, events and metrics."""
@@ -46,6 +48,10 @@ class Reason(enum.StrEnum):
     VERSION_TOO_OLD = "VersionTooOld"
     IMAGE_FAILED = "ImageFailed"
     LEVEL_PASSED = "MetadataVersionPassed"
+    OPERATOR_UPGRADE_SKIPPED = "OperatorUpgradeSkipped"
+    BROKER_UPGRADE_SKIPPED = "BrokerUpgradeSkipped"
+    LEVEL_PINNED = "MetadataVersionPinned"
+    LEVEL_TOO_LOW = "MetadataVersionTooLow"
     PODS_REFUSED = "PodsRefused"
     VOLUME_STUCK = "VolumeStuck"
     UNSCHEDULABLE = "Unschedulable"
@@ -64,6 +70,7 @@ class Reason(enum.StrEnum):
 
 NEEDS_MANUAL_ACTION: Final = frozenset(
     {
+        Reason.BROKER_UPGRADE_SKIPPED,
         Reason.CONFIG_FAILED,
         Reason.CONFIG_REFUSED,
         Reason.DISK_FULL,
@@ -74,12 +81,15 @@ NEEDS_MANUAL_ACTION: Final = frozenset(
         Reason.IDS_TAKEN,
         Reason.IMAGE_FAILED,
         Reason.LEVEL_PASSED,
+        Reason.LEVEL_PINNED,
+        Reason.LEVEL_TOO_LOW,
         Reason.MAJORITY_LOST,
         Reason.NAME_TAKEN,
         Reason.NOT_INSTALLED,
         Reason.NO_MAJORITY,
         Reason.NO_ROOM,
         Reason.ONLY_COPY,
+        Reason.OPERATOR_UPGRADE_SKIPPED,
         Reason.PODS_REFUSED,
         Reason.TIMEOUT,
         Reason.UNSCHEDULABLE,
@@ -95,6 +105,8 @@ _ADD_REPLICAS: Final = (
     "Scale to three brokers if there are fewer. For a topic, also raise the replication factor to"
     " three, or delete the topic"
 )
+_UNCHANGED: Final = "so the operator changes nothing in this cluster"
+_RUN_OLDEST: Final = f"Run the operator {OLDEST_RELEASE.version}"
 MESSAGES: Final = {
     Reason.BROKER_DOWN: "{} is not ready, so the operator restarts no other broker",
     Reason.NO_LEADER: "the cluster has no leader",
@@ -131,14 +143,28 @@ MESSAGES: Final = {
     Reason.CONFIG_FAILED: "{} crashes with the new configuration, so the other brokers keep the"
     " previous one. See kubectl quorate logs, and correct the spec or retry with kubectl quorate"
     " roll",
-    Reason.NOT_SHARED: "settings can only be changed once the cluster metadata has feature level"
-    " 3; until then the brokers use the settings in their configuration files",
+    Reason.NOT_SHARED: "settings can only be changed once the cluster metadata has stored them;"
+    " until then the brokers use the settings in their configuration files",
     Reason.VERSION_TOO_OLD: "image {} is too old to read the cluster metadata. Set a newer version",
     Reason.IMAGE_FAILED: "no broker could run image {}, so the brokers stay on the previous"
     " image. Set another version, or retry with kubectl quorate roll",
     Reason.LEVEL_PASSED: "metadataVersion {} has no effect: the cluster metadata has a higher"
     " feature level, which cannot be lowered. Remove metadataVersion, or set it to that level or"
     " higher",
+    Reason.OPERATOR_UPGRADE_SKIPPED: "the operator {} was the last to reconcile the objects,"
+    f" {_UNCHANGED}. {_RUN_OLDEST} until the cluster, which must not be paused, is Ready with"
+    f" brokers of {OLDEST_RELEASE.version}. Then upgrade the operator again",
+    Reason.BROKER_UPGRADE_SKIPPED: f"{{}} is older than {OLDEST_RELEASE.version}, {_UNCHANGED}."
+    f" {_RUN_OLDEST}, set spec.version to {OLDEST_RELEASE.version}, remove spec.metadataVersion,"
+    f" and wait until status.metadataVersion is {OLDEST_RELEASE.level}. Then upgrade the operator"
+    " again",
+    Reason.LEVEL_PINNED: f"spec.metadataVersion is {{}}, which is below {OLDEST_RELEASE.level},"
+    f" {_UNCHANGED}. Remove that field, or set it to {OLDEST_RELEASE.level}. The operator then"
+    " raises the feature level, which cannot be lowered again",
+    Reason.LEVEL_TOO_LOW: f"the feature level is {{}}, which is below {OLDEST_RELEASE.level},"
+    f" {_UNCHANGED} until it has raised the level. That needs a cluster that has a leader and is"
+    " not paused. If the brokers hibernate or are down, run the operator"
+    f" {OLDEST_RELEASE.version} until status.metadataVersion is {OLDEST_RELEASE.level}",
     Reason.PODS_REFUSED: "Kubernetes rejects the pods of StatefulSet {}",
     Reason.VOLUME_LEAVING: "volume {} of a removed broker is still being deleted",
     Reason.VOLUME_STUCK: "{} cannot run on the Kubernetes node that holds its volume: bring that"

@@ -48,7 +48,7 @@ class ReconcileContext:
     store_refusal: tuple[str, str] | None = None
     """The reason and message if `spec` has the previous object store instead of the requested."""
     template_origins: frozenset[str] = frozenset()
-    """The stored specs from which an earlier operator rendered the pod templates that are kept."""
+    """The stored specs from which another operator version rendered the kept pod templates."""
     removed_pools: frozenset[str] = frozenset()
     """The pools that `spec` has only because they still exist (`membership/pools.py`)."""
     id_conflicts: tuple[IdConflict, ...] = ()

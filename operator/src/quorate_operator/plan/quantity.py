@@ -15,7 +15,7 @@ MAX_AMOUNT = 2**63 - 1
 def parse(text: str) -> Decimal | None:
     """Returns the amount, or None if the text is not a quantity from 0 to `MAX_AMOUNT`."""
     try:
-        amount: Decimal = parse_quantity(text)
+        amount: Decimal = parse_quantity(text)  # type: ignore[no-untyped-call]
         return amount if 0 <= amount <= MAX_AMOUNT else None
     except (ValueError, ArithmeticError):  # the library also accepts "NaN", which has no order
         return None

@@ -19,7 +19,7 @@ from typing import Final, Protocol
 
 from quorate_operator import model
 from quorate_operator.clients import kube
-from quorate_operator.clients.admin import AdminError, Refused, Unsupported
+from quorate_operator.clients.admin import AdminError, Refused
 from quorate_operator.clients.kube import KubeClient, KubeError
 from quorate_operator.clock import Clock
 from quorate_operator.facts import DeclaredMirror, Json
@@ -42,7 +42,6 @@ from quorate_operator.runtime.topics_and_users import user_secrets
 from quorate_operator.runtime.watches.secret_versions import UNKNOWN, SecretVersions, Versions
 
 LOGGER: Final = logging.getLogger(__name__)
-MIRRORING_LEVEL: Final = 11
 IDLE_S: Final = 30.0
 """The interval at which the lag is read, and at which a failed request is repeated."""
 SETTLE_S: Final = 15.0
@@ -113,13 +112,11 @@ class MirrorStep:
 def _explain(key: Key, result: Result) -> Problem:
     if result.outcome == "gone":
         return Problem("ClusterNotFound", f"BrokerCluster {key} does not exist.", needs_user=False)
-    message = f"The spec of BrokerCluster {key} is invalid: see its status."
+    message = conditions.describe_invalid_cluster(key)
     return Problem(conditions.CLUSTER_INVALID, message, needs_user=False)
 
 
 def _explain_error(error: AdminError) -> Problem:
-    if isinstance(error, Unsupported):
-        return Problem("VersionTooOld", str(error))
     if isinstance(error, Refused):
         return Problem("Refused", f"The brokers rejected the change: {error}")
     return Problem("Retrying", f"Retrying: {error}", needs_user=False)
@@ -156,7 +153,7 @@ class _Step:
             if error.status != 404:  # the CRD may be installed after the operator
                 LOGGER.warning("%s: cannot list BrokerMirrors: %s", self._key, error.message)
             return
-        obstacle = await self._read_mirrors(cluster.feature_level)
+        obstacle = await self._read_mirrors()
         if cluster.spec.paused:
             message = f"BrokerCluster {self._key} is paused: the mirror is not changed."
             obstacle = Problem("Paused", message, needs_user=False)
@@ -176,19 +173,13 @@ class _Step:
 
         return await self._kube.each(model.MIRROR_KIND, self._key.namespace, take)
 
-    async def _read_mirrors(self, level: int) -> Problem | None:
+    async def _read_mirrors(self) -> Problem | None:
         if not self._leader:
             return Problem("BrokersUnavailable", "The cluster has no leader.", needs_user=False)
         try:
             self._mirrors = dict(await self._admin.mirrors(self._leader))
         except AdminError as error:
             return _explain_error(error)
-        if level < MIRRORING_LEVEL:
-            message = (
-                f"Mirrors need metadataVersion {MIRRORING_LEVEL}, and the cluster has {level}. It"
-                " rises once all brokers are upgraded, unless the cluster's spec sets it."
-            )
-            return Problem("WaitingForBrokers", message, needs_user=False)
         return None
 
     async def _stop_undeclared(self, names: set[str]) -> None:

@@ -123,7 +123,6 @@ class UserHarness(DeclaredHarness):
         self.randomness = certificates.seeded(1)
         self.starts = 0
         self.marking_id = ""
-        self.feature_level = 0
         self.owners = frozenset({("BrokerCluster", KEY.name, "uid-of-the-cluster")})
         self.spec = {**SPEC, "tls": {"enabled": True}, "listeners": LISTENERS}
         self.start()
@@ -185,7 +184,6 @@ class UserHarness(DeclaredHarness):
             record_owners=self.owners,
             record_version=version,
             marking_id=self.marking_id,
-            feature_level=self.feature_level,
         )
 
     async def run(self, leader: str = LEADER) -> DeclaredResult:

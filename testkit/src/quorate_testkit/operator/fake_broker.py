@@ -15,6 +15,7 @@ from aiohttp import web
 
 from quorate_operator.clients.brokers import Addresses
 from quorate_operator.facts import View
+from quorate_operator.model.node_settings import OLDEST_RELEASE
 
 Json = dict[str, Any]
 
@@ -113,6 +114,7 @@ def answer(leader: int | None = None, term: int = 0, **other: Any) -> Json:
             for n in (1, 2, 3)
         ],
         "flanking": [],
+        "feature_level": OLDEST_RELEASE.level,
         "healthy": True,
         "unhealthy_reasons": [],
         **other,

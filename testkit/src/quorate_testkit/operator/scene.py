@@ -11,6 +11,7 @@ import datetime
 from typing import Any
 
 from quorate_operator.facts import LeaderTerm, Member, Observed, Pod, StoredSpec, View, VolumeClaim
+from quorate_operator.model.node_settings import OLDEST_RELEASE
 from quorate_operator.names import Key
 from quorate_operator.plan.context import ReconcileContext
 
@@ -95,6 +96,7 @@ class Scene:
             "members": tuple(Member(n, f"inc-{n}", "0.1.0") for n in (1, 2, 3)),
             "flanking": (),
             "healthy": True,
+            "feature_level": OLDEST_RELEASE.level,
             "unhealthy_reasons": (),
         }
         return View(**(facts | other))

@@ -162,16 +162,6 @@ async def test_the_wait_for_idle_clients_can_be_shortened_while_it_runs(world):
     assert uids(world, "pods") == {f"{FAST}-10": pod}
 
 
-@simulated(replicas=1, keep_addresses="2m", has_old_brokers=True)
-async def test_brokers_without_announcements_keep_their_addresses_before_the_drain(world):
-    world.user_actions.edit(replicas=0, pools=[build("fast", 1)])
-    await reach(world, "KeepingAddresses")
-    await pass_time(115)
-    assert not world.orders
-    await world.rest()
-    assert list(world.brokers.members) == [11]
-
-
 @simulated(replicas=1)
 async def test_a_restart_passes_the_leadership_to_no_broker_without_a_vote(world):
     world.brokers.departures.missing_bytes = 1

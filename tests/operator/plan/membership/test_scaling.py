@@ -8,7 +8,9 @@ from typing import Any
 
 import pytest
 
-from quorate_operator.facts import Member
+from quorate_operator.facts import Member, Room
+from quorate_operator.model.base import seconds
+from quorate_operator.model.lifecycle import DEFAULT_KEEP_ADDRESSES
 from quorate_operator.plan import cluster_state
 from quorate_operator.plan.condition_inputs import ExecutionResult
 from quorate_operator.plan.membership import scaling, size
@@ -20,7 +22,8 @@ SET = ("StatefulSet", "orders-broker")
 
 
 class Story:
-    """Five brokers on five volumes, and a spec with another number."""
+    """Five brokers on five volumes, and a spec with another number. The removal of the brokers
+    that leave is announced, and their replicas fit on the others."""
 
     def __init__(self, scene, wanted: int, **spec: Any) -> None:
         self.scene = scene
@@ -51,7 +54,18 @@ class Story:
         assert self.survey is None or self.survey.members
         ids = self.survey.members if self.survey else range(1, self.running + 1)
         members = tuple(Member(n, f"i-{n}", "1", n in self.draining) for n in ids)
-        view = self.scene.view(2, 5, members=members, departed=self.departed)
+        leaving = frozenset(n for n in ids if n > self.spec["replicas"])
+        has_replicas = self.survey is not None and self.survey.replicas_left > 0
+        announced = leaving if has_replicas else leaving - self.draining
+        keep_ms = 1000 * seconds(DEFAULT_KEEP_ADDRESSES)
+        view = self.scene.view(
+            2,
+            5,
+            members=members,
+            departed=self.departed,
+            departures={n: keep_ms if n <= self.running else 0 for n in announced},
+            room=Room(leaving, frozenset(ids) - leaving, 0),
+        )
         workload = {
             "metadata": {"annotations": {"quorate.dev/brokers": str(self.running)}},
             "spec": {"replicas": self.running},
@@ -198,6 +212,7 @@ def test_a_stuck_drain_is_reported_with_the_brokers_message(scene):
 def test_a_drain_that_takes_too_long_is_reported_and_continues(scene, spec, minutes):
     story = Story(scene, 3, **spec)
     story.draining = {4}
+    story.survey = dataclasses.replace(story.survey, replicas_left=3)
     before = status.build_status(story.context, ExecutionResult(), "x:1")
     assert [one.reason for one in before.blocked_by] == ["Draining", "Draining"]
     story.status = before.dump()
@@ -254,7 +269,7 @@ def test_a_broker_that_has_left_is_readmitted_and_a_process_that_still_runs_is_r
 
 
 @pytest.mark.parametrize(
-    ("survey_says", "steps"), [((), []), (None, ["readmit broker 4"]), ("nothing", [])]
+    ("survey_says", "steps"), [((), []), ((4,), ["readmit broker 4"]), ("nothing", [])]
 )
 def test_an_outdated_report_of_a_departure_does_not_restart_a_readmitted_broker(
     scene, survey_says, steps

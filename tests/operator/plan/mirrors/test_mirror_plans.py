@@ -4,14 +4,13 @@ import msgspec
 import pytest
 import yaml
 
-from quorate_broker.core.metadata import mirrors, records
+from quorate_broker.core.metadata import mirrors
 from quorate_broker.features.mirroring.routes import MirrorAws, MirrorRequest
 from quorate_broker.features.mirroring.rules import actions, selection
 from quorate_operator.facts import TopicChange
 from quorate_operator.manifests import declared, secrets
 from quorate_operator.model.mirror_reports import Mirror
 from quorate_operator.plan.mirrors import desired, requests, status, topic_claims
-from quorate_operator.runtime.mirrors import MIRRORING_LEVEL
 from quorate_testbed import paths
 from quorate_testkit.operator.scene import NOW
 
@@ -37,7 +36,6 @@ def topic(state="", **fields):
 
 def test_the_operator_selects_topics_and_settings_as_the_brokers_do():
     assert topic_claims.LOCAL_PREFIXES == mirrors._LOCAL_SETTINGS
-    assert MIRRORING_LEVEL == records.MIRRORING
     one = resource(topics=["*a", "_b?", "[c]"], excludeTopics=["x*"])
     wanted, claims = desired.build(one.spec, {}), topic_claims.collect([one], {})
     spec = msgspec.convert({**wanted.selection, "source": wanted.source}, mirrors.MirrorSpec)

@@ -168,14 +168,14 @@ def test_addresses_that_follow_from_names_are_in_the_configuration_file(scene):
     both = {"hostTemplate": "{pod}.example.com", "portTemplate": "94{ordinal}"}
     assert advertised(scene, LB, NP, CI) == {
         "internal": "{pod}.orders-brokers.shop.svc:9092",
-        "lb": "{told}",
-        "np": "{told}",
+        "lb": "{pod_info}",
+        "np": "{pod_info}",
         "ci": "orders-ci-{ordinal}.shop.svc:9096",
     }
     found = advertised(scene, LB | {"advertised": host}, NP | {"advertised": both})
     assert found["lb"] == "b{node_id}-orders.shop.example.com:9094"
     assert found["np"] == "{pod}.example.com:94{ordinal}"
-    assert advertised(scene, NP | {"advertised": host})["np"] == "{told}"
+    assert advertised(scene, NP | {"advertised": host})["np"] == "{pod_info}"
 
 
 def test_a_host_template_is_advertised_with_the_node_port(scene):

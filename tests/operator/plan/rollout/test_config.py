@@ -12,6 +12,7 @@ from quorate_operator.clients.admin import AdminError, ConfigRefused, HttpAdmin
 from quorate_operator.clients.brokers import Brokers, parse
 from quorate_operator.facts import AppliedSettings, DefaultImage, DroppedRange, Member
 from quorate_operator.manifests import config_file, render, template_origin
+from quorate_operator.model.node_settings import OLDEST_RELEASE
 from quorate_operator.names import RENDERED_BY_ANNOTATION, TEMPLATE_INPUTS_ANNOTATION
 from quorate_operator.plan import cluster_state
 from quorate_operator.plan.actions import Configure, RaiseLevel
@@ -44,21 +45,26 @@ def workload(image: str = IMAGE) -> dict[str, Any]:
     }
 
 
+OLDEST = OLDEST_RELEASE.level
+LEVEL = OLDEST + 1
+
+
 class Story:
-    """Three brokers, led by broker 2, that share their settings at feature level 3."""
+    """Three brokers, led by broker 2, that share their settings. Their feature level is the one
+    after `OLDEST`."""
 
     def __init__(self, scene) -> None:
         self.scene = scene
         self.spec: dict[str, Any] = {"config": {"num.partitions": "7"}}
         self.config = {"num.partitions": "7"}
         self.version = 4
-        self.level = 3
+        self.level = LEVEL
         self.draining: set[int] = set()
         self.standings: dict[int, AppliedSettings | None] = {
             n: AppliedSettings(4, False) for n in (1, 2, 3)
         }
         self.versions = dict.fromkeys((1, 2, 3), "0.1.0")
-        self.levels = dict.fromkeys((1, 2, 3), 3)
+        self.levels = dict.fromkeys((1, 2, 3), LEVEL)
         self.images = dict.fromkeys((1, 2, 3), IMAGE)
         self.revisions = dict.fromkeys((1, 2, 3), "new")
         self.status: dict[str, Any] = dict(FORMED)
@@ -153,7 +159,7 @@ def test_log_settings_are_applied_through_the_file_and_not_the_admin_api(story):
 
 
 def test_no_settings_are_sent_before_the_brokers_share_them(story):
-    story.version, story.config, story.level = 0, {}, 2
+    story.version, story.config = 0, {}
     assert story.config_steps == []
     assert story.condition("ConfigInSync") == ("False", "NotYetShared")
 
@@ -228,41 +234,41 @@ def raised(story: Story, rolling: bool = False) -> list[int]:
 
 
 def test_the_feature_level_is_raised_once_every_broker_supports_it_and_none_rolls(story):
-    story.level = 2
-    assert raised(story) == [3]
+    story.level = OLDEST
+    assert raised(story) == [LEVEL]
     assert raised(story, rolling=True) == []
-    story.levels[1] = 2
+    story.levels[1] = OLDEST
     assert raised(story) == []
-    story.levels[1] = 3
-    story.spec = {"metadataVersion": 2}
+    story.levels[1] = LEVEL
+    story.spec = {"metadataVersion": OLDEST}
     assert raised(story) == []
-    story.spec = {"metadataVersion": 3}
-    assert raised(story) == [3]
+    story.spec = {"metadataVersion": LEVEL}
+    assert raised(story) == [LEVEL]
 
 
 def test_a_feature_level_that_is_reached_is_reported_and_not_raised_again(story):
     assert raised(story) == []
-    assert story.reported_status().metadata_version == 3
-    assert RaiseLevel(3) not in plan(story.context, ())
+    assert story.reported_status().metadata_version == LEVEL
+    assert RaiseLevel(LEVEL) not in plan(story.context, ())
 
 
 def test_the_status_records_the_feature_level_of_each_image(story):
     story.images[1], story.levels[1] = "quorate-broker:older", 2
     story.revisions[1] = "before"
     seen = {one.image: one.feature_level for one in story.reported_status().images}
-    assert seen == {IMAGE: 3, "quorate-broker:older": 2}
+    assert seen == {IMAGE: LEVEL, "quorate-broker:older": 2}
 
 
 def test_no_broker_is_rolled_to_an_image_that_cannot_read_the_metadata(story):
-    story.status |= {"images": [{"image": "quorate-broker:older", "featureLevel": 2}]}
+    story.status |= {"images": [{"image": "quorate-broker:older", "featureLevel": OLDEST}]}
     story.workload = workload("quorate-broker:older")
     story.revisions = dict.fromkeys((1, 2, 3), "old")
     found = rollout.plan_rollout(story.context, story.lead)
     assert found.steps == ()
     (blocked,) = found.blocked
     assert (blocked.reason.value, blocked.subject) == ("VersionTooOld", "quorate-broker:older")
-    assert "the cluster is at level 3, which cannot be lowered" in blocked.sentence
-    story.level = 2
+    assert f"the cluster is at level {LEVEL}, which cannot be lowered" in blocked.sentence
+    story.level = OLDEST
     assert len(rollout.plan_rollout(story.context, story.lead).steps) == 1
 
 

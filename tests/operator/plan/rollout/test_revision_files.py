@@ -15,13 +15,20 @@ from quorate_testkit.operator.reconcile_harness import BC, with_harness
 from quorate_testkit.operator.scene import SPEC
 
 FATAL = {"sasl.oauthbearer.jwks.endpoint.url": "nowhere"}
-SINCE_0_5 = "sasl.oauthbearer.groups.claim.name"
+NEW_SETTING = "sasl.oauthbearer.groups.claim.name"
+PREVIOUS = RELEASES[0]._replace(version="previous", settings=RELEASES[0].settings - {NEW_SETTING})
+"""A release that lacks a setting of this version."""
 CRASHING = {
     "name": "broker",
     "restartCount": 2,
     "lastState": {"terminated": {"exitCode": 2}},
     "state": {"waiting": {"reason": "CrashLoopBackOff"}},
 }
+
+
+@pytest.fixture(autouse=True)
+def _with_previous_release(monkeypatch):
+    monkeypatch.setattr(known_settings, "RELEASES", (PREVIOUS, *RELEASES))
 
 
 def find(harness, plural, name):
@@ -164,23 +171,23 @@ def test_another_image_or_more_memory_tries_the_configuration_again(edit):
 
 @with_harness
 async def test_a_node_setting_that_the_version_lacks_changes_nothing_until_the_upgrade(harness):
-    await begin(harness, version="0.4.0")
+    await begin(harness, version=PREVIOUS.version)
     before = template(harness)
-    harness.edit(config={SINCE_0_5: "groups"})
+    harness.edit(config={NEW_SETTING: "groups"})
     await step(harness)
     assert template(harness) == before
-    assert f"does not know the settings {SINCE_0_5}" in harness.condition("Stalled")["message"]
+    assert f"does not know the settings {NEW_SETTING}" in harness.condition("Stalled")["message"]
     harness.edit(version="next")
     await step(harness)
-    assert SINCE_0_5 in mounted(harness, template(harness))
-    assert SINCE_0_5 not in mounted(harness, find(harness, "pods", "broker-0"))
+    assert NEW_SETTING in mounted(harness, template(harness))
+    assert NEW_SETTING not in mounted(harness, find(harness, "pods", "broker-0"))
 
 
 @with_harness
 async def test_the_rollback_of_a_failed_image_also_takes_its_settings_back(harness):
-    await begin(harness, version="0.4.0")
+    await begin(harness, version=PREVIOUS.version)
     before = template(harness)
-    harness.edit(version="missing", config={SINCE_0_5: "groups"})
+    harness.edit(version="missing", config={NEW_SETTING: "groups"})
     await step(harness)
     await step(harness, "broker-0")
     waiting = {"name": "broker", "state": {"waiting": {"reason": "ImagePullBackOff"}}}
@@ -193,7 +200,7 @@ async def test_the_rollback_of_a_failed_image_also_takes_its_settings_back(harne
 
 @with_harness
 async def test_a_new_cluster_is_not_created_with_a_setting_that_its_version_lacks(harness):
-    harness.edit(version="0.4.0", config={SINCE_0_5: "groups"})
+    harness.edit(version=PREVIOUS.version, config={NEW_SETTING: "groups"})
     await harness.run()
     assert harness.fake.writes[0] == "apply brokerclusters/orders/status"
     assert harness.condition("Stalled")["reason"] == "InvalidSpec"
@@ -203,7 +210,7 @@ async def test_a_new_cluster_is_not_created_with_a_setting_that_its_version_lack
 @with_harness
 async def test_the_file_lacks_a_cluster_wide_setting_while_one_broker_does_not_know_it(harness):
     config = {"of.the.future": "1", "num.partitions": "2"}
-    await begin(harness, version="0.4.0")
+    await begin(harness, version=PREVIOUS.version)
     harness.edit(version="next", config=config)
 
     async def list_written(*unknown):
@@ -232,13 +239,21 @@ def test_every_release_knows_the_settings_of_a_secure_cluster(scene, release):
 @pytest.mark.parametrize(("tag", "is_refused"), [("0.1.0", True), ("0.1.1", False), ("x", False)])
 def test_the_tag_decides_between_releases_of_one_feature_level(scene, monkeypatch, tag, is_refused):
     newest = RELEASES[-1]._replace(version="0.1.1")
-    older = newest._replace(version="0.1.0", settings=RELEASES[0].settings)
+    older = newest._replace(
+        version="0.1.0", settings=newest.settings - {"cluster.formation.delay.ms"}
+    )
     monkeypatch.setattr(known_settings, "RELEASES", (older, newest))
     spec = {"version": tag, "config": {"cluster.formation.delay.ms": "1"}}
     seen = {"images": [{"image": f"quorate-broker:{tag}", "featureLevel": newest.level}]}
     context = scene.context(spec=spec, status=seen)
     problem = known_settings.find_problem(context, DefaultImage("quorate-broker", "x"))
     assert bool(problem) == is_refused
+
+
+def test_an_image_that_never_ran_is_not_taken_for_the_only_release(scene, monkeypatch):
+    monkeypatch.setattr(known_settings, "RELEASES", (PREVIOUS,))
+    context = scene.context(spec={"version": "next", "config": {NEW_SETTING: "groups"}})
+    assert not known_settings.find_problem(context, DefaultImage("quorate-broker", "x"))
 
 
 OF_NO_POD = (
@@ -255,7 +270,7 @@ async def test_the_template_of_an_earlier_operator_outlasts_edits_that_concern_n
     await begin(harness, declarations=[{"namespace": "billing"}], flanking={"replicas": 1})
     for role in roles:
         workload = find(harness, "statefulsets", role)
-        workload["metadata"]["annotations"][RENDERED_BY_ANNOTATION] = "0.4.0"
+        workload["metadata"]["annotations"][RENDERED_BY_ANNOTATION] = "0.7.0/1"
         del workload["spec"]["template"]["spec"]["containers"][0]["livenessProbe"]
     before = [template(harness, role) for role in roles]
     for edit in OF_NO_POD:

@@ -241,11 +241,11 @@ def test_without_volumes_all_brokers_are_protected_once_one_reports_a_cluster_id
 def test_a_broker_without_a_volume_is_kept_if_a_partition_would_lose_its_majority(scene):
     story = Story(scene, old=(0,))
     story.survey = dataclasses.replace(
-        survey(), partitions=(Partition("kafka/pair/0", 2, (1, 2), (1, 2)),)
+        survey(), partitions=(Partition("redpanda/controller/0", 2, (1, 2), (1, 2)),)
     )
     assert story.steps == ["permit the restart of pod orders-broker-0"]
     story.spec = {"storage": {"size": "1Gi", "type": "ephemeral"}}
-    assert story.blocked == [("NoMajority", "kafka/pair/0")]
+    assert story.blocked == [("NoMajority", "redpanda/controller/0")]
     assert story.steps == []
 
 

@@ -29,13 +29,14 @@ async def stalled_after(harness, minutes):
 async def test_a_long_drain_is_stalled_only_while_no_data_moves(harness, scene, field, values):
     await harness.converge()
     members = tuple(Member(n, f"inc-{n}", "0.1.0", draining=n > 1) for n in (1, 2, 3))
-    harness.says = [scene.view(2, 5, members=members)] * 3
+    departures = dict.fromkeys((2, 3), 360_000)
+    harness.says = [scene.view(2, 5, members=members, departures=departures)] * 3
     harness.edit(replicas=1)
     for _ in range(3):
         await harness.run()
     found = []
     for value in values:
-        harness.admin.says = dataclasses.replace(survey(), **{field: value})
+        harness.admin.says = dataclasses.replace(survey(), **{"replicas_left": 9, field: value})
         found.append(await stalled_after(harness, 40))
     assert found == [*["Free"] * 4, "DrainTimedOut", "Free"]
 

@@ -149,11 +149,6 @@ def test_other_replicas_are_reported_and_hold_up_nothing_else():
     assert reason(judge(context(one, topics=(live,)))) == "ReplicasDiffer"
 
 
-def test_older_brokers_are_not_asked_to_change_the_replication_factor():
-    found = judge(context(declared(replicas=3), topics=(topic(replicas=1, is_resizing=None),)))
-    assert (changes(found), reason(found)) == ([], "ReplicasDiffer")
-
-
 def test_of_two_resources_for_one_topic_the_first_manages_it_and_the_other_says_so():
     first = declared("b", topicName="orders", creationTimestamp="2026-01-01T00:00:00Z")
     second = declared("a", topicName="orders", creationTimestamp="2026-01-01T00:00:01Z")

@@ -142,13 +142,6 @@ async def test_an_undelivered_size_is_reported_is_not_raised_and_can_be_cancelle
 
 
 @with_harness
-async def test_brokers_that_report_no_size_are_named(harness):
-    await begin(harness)
-    await ask(harness, None)
-    assert harness.condition(BLOCKED)["reason"] == "BrokersTooOld"
-
-
-@with_harness
 async def test_only_a_lower_size_replaces_volumes_that_have_grown(harness):
     """A rollback that removes or lowers `maxSize` must not leave the data without room."""
     guided = {"size": "1Gi", "replace": "Guided"}

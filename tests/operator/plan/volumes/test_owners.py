@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-import pytest
-
 from quorate_operator.plan.actions import OwnVolume
 from quorate_operator.plan.planner import plan
-from quorate_testkit.operator.reconcile_harness import claim, with_harness
 
 NAME = "data-orders-broker-0"
 OURS = {"kind": "BrokerCluster", "name": "orders", "uid": "uid-c"}
@@ -48,37 +45,9 @@ def test_a_claim_is_owned_by_its_cluster_only_if_it_is_deleted_with_it(scene):
     assert owners(scene, [THEIRS], deleted="Delete") == [THEIRS, OWNED]
 
 
-@pytest.mark.parametrize(("deleted", "after"), [("Delete", [OWNED]), ("Retain", [])])
-def test_owner_references_to_the_stateful_set_are_removed(scene, deleted, after):
-    """Earlier versions of the operator set them. Also for a hibernated cluster without pods."""
-    assert owners(scene, [SET], deleted=deleted) == after
-
-
 def test_an_owner_that_kubernetes_would_set_again_stays_until_the_policy_changes(scene):
     assert owners(scene, [SET], deleted="Delete", policy="Delete") == [SET, OWNED]
 
 
 def test_a_claim_with_data_of_another_cluster_is_not_owned_by_this_one(scene):
     assert owners(scene, [], deleted="Delete", cluster_id="id-2") == []
-
-
-@with_harness
-async def test_an_upgraded_operator_changes_the_owner_of_claims_without_restarts(harness):
-    harness.edit(storage={"size": "1Gi", "retention": {"whenDeleted": "Delete"}})
-    await harness.converge()
-    workload = harness.fake.objects["statefulsets", "shop", "orders-broker"]
-    workload["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] = "Delete"
-    before = {**SET, "uid": workload["metadata"]["uid"]}
-    one = claim(NAME)
-    one["metadata"]["ownerReferences"] = [before]
-    harness.fake.put("persistentvolumeclaims", one)
-    pods = [key for key in harness.fake.objects if key[0] == "pods"]
-    for _ in range(4):
-        await harness.run()
-    assert workload["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] == "Retain"
-    (owner,) = one["metadata"]["ownerReferences"]
-    assert owner["kind"] == "BrokerCluster"
-    assert [key for key in harness.fake.objects if key[0] == "pods"] == pods
-    harness.fake.writes.clear()
-    await harness.run()
-    assert harness.fake.writes == []

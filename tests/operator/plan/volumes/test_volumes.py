@@ -130,15 +130,6 @@ def test_a_volume_with_the_only_replica_of_a_partition_is_not_replaced(scene):
     assert (reported.status, reported.reason) == ("True", "OnlyCopy")
 
 
-def test_a_volume_with_one_of_two_replicas_of_a_partition_is_not_replaced(scene):
-    """The other replica alone has no majority that could add the new one to the Raft group."""
-    story = Story(scene)
-    story.volumes[0] = scene.volume(0, size="2Gi")
-    pair, others = Partition("kafka/pair/0", 1, (1, 2), (1, 2)), Partition("o/0", 2, (2, 3), (2, 3))
-    story.survey = dataclasses.replace(survey(), partitions=(pair, others))
-    assert story.blocked == [("NoMajority", "kafka/pair/0")]
-
-
 @pytest.mark.parametrize(
     ("path", "in_sync", "reasons"),
     [
@@ -150,9 +141,6 @@ def test_a_volume_with_one_of_two_replicas_of_a_partition_is_not_replaced(scene)
 def test_one_of_two_replicas_is_replaced_if_the_other_goes_on_alone(scene, path, in_sync, reasons):
     story = Story(scene)
     story.volumes[0] = scene.volume(0, size="2Gi")
-    story.views = {
-        name: dataclasses.replace(view, feature_level=16) for name, view in story.views.items()
-    }
     story.survey = dataclasses.replace(survey(), partitions=(Partition(path, 1, (1, 2), in_sync),))
     assert story.blocked == [(reason, path) for reason in reasons]
 

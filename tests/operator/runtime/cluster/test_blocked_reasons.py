@@ -20,6 +20,7 @@ from quorate_operator.cli import app
 from quorate_operator.cli.talk import Kubectl
 from quorate_operator.facts import Member, Partition, Room, View
 from quorate_operator.metrics import BLOCKED
+from quorate_operator.model.node_settings import OLDEST_RELEASE
 from quorate_operator.names import Key
 from quorate_operator.plan.blocked import MESSAGES, NEEDS_MANUAL_ACTION, Reason
 from quorate_operator.runtime.cluster.reconcile import Result
@@ -35,6 +36,7 @@ from quorate_testkit.operator.reconcile_harness import (
 )
 from quorate_testkit.operator.simulation.pools import build
 
+LEVEL = OLDEST_RELEASE.level
 LONG = datetime.timedelta(hours=2)
 WHOLE = survey()
 
@@ -105,9 +107,9 @@ async def a_restart_is_late(harness: ReconcileHarness) -> None:
 
 
 async def a_version_is_too_old(harness: ReconcileHarness) -> None:
-    members = tuple(Member(n, f"inc-{n}", "0.1.0", feature_level=3) for n in (1, 2, 3))
-    harness.says = [harness.scene.view(2, 5, members=members, feature_level=3)] * 3
-    harness.status["images"] = [{"image": "quorate-broker:0.2.0", "featureLevel": 1}]
+    members = tuple(Member(n, f"inc-{n}", "0.1.0", feature_level=LEVEL + 1) for n in (1, 2, 3))
+    harness.says = [harness.scene.view(2, 5, members=members, feature_level=LEVEL + 1)] * 3
+    harness.status["images"] = [{"image": "quorate-broker:0.2.0", "featureLevel": LEVEL}]
     await rolls(harness)
 
 
@@ -136,8 +138,27 @@ async def a_setting_crashes_a_broker(harness: ReconcileHarness) -> None:
 
 
 async def a_level_was_left_for_good(harness: ReconcileHarness) -> None:
-    harness.says = [harness.scene.view(2, 5, feature_level=4)] * 3
-    harness.edit(metadataVersion=3)
+    harness.says = [harness.scene.view(2, 5, feature_level=LEVEL + 1)] * 3
+    harness.edit(metadataVersion=LEVEL)
+
+
+async def an_operator_was_skipped(harness: ReconcileHarness) -> None:
+    harness.status["operatorVersion"] = "0.6.0"
+
+
+async def the_level_is_too_low(harness: ReconcileHarness, supported: int = LEVEL) -> None:
+    members = tuple(Member(n, f"inc-{n}", "0.1.0", feature_level=supported) for n in (1, 2, 3))
+    harness.says = [harness.scene.view(2, 5, members=members, feature_level=LEVEL - 1)] * 3
+    harness.status["metadataVersion"] = LEVEL - 1
+
+
+async def a_release_of_the_brokers_was_skipped(harness: ReconcileHarness) -> None:
+    await the_level_is_too_low(harness, supported=LEVEL - 1)
+
+
+async def the_level_is_pinned(harness: ReconcileHarness) -> None:
+    await the_level_is_too_low(harness)
+    harness.edit(metadataVersion=LEVEL - 1)
 
 
 async def a_quota_refuses_pods(harness: ReconcileHarness) -> None:
@@ -164,12 +185,13 @@ async def more_are_wanted_before_any_has_formed(harness: ReconcileHarness) -> No
 
 
 async def a_broker_leaves(harness: ReconcileHarness) -> None:
-    harness.admin.says = WHOLE
-    harness.edit(replicas=1)
+    await the_room_is_unknown(harness, room=Room(frozenset({2, 3}), frozenset({1}), 0))
+    harness.admin.says = dataclasses.replace(WHOLE, replicas_left=3)
 
 
 async def the_room_is_unknown(harness: ReconcileHarness, **reported: Any) -> None:
-    await a_broker_leaves(harness)
+    harness.admin.says = WHOLE
+    harness.edit(replicas=1)
     harness.says = [harness.scene.view(2, 5, departures={2: 360_000, 3: 360_000}, **reported)] * 3
 
 
@@ -191,8 +213,8 @@ async def a_drained_volume_has_another_class(harness: ReconcileHarness) -> None:
 
 
 async def a_drain_cannot_be_done(harness: ReconcileHarness) -> None:
+    await a_broker_leaves(harness)
     harness.admin.says = dataclasses.replace(WHOLE, stuck={3: "no room"})
-    harness.edit(replicas=1)
 
 
 async def a_drain_takes_too_long(harness: ReconcileHarness) -> None:
@@ -292,6 +314,8 @@ async def a_volume_holds_the_only_copy(harness: ReconcileHarness) -> None:
 
 async def a_volume_holds_one_of_two(harness: ReconcileHarness) -> None:
     await volumes_are_to_be_others(harness, (1, 2))
+    metadata = Partition("redpanda/controller/0", 2, (1, 2), (1, 2))
+    harness.admin.says = dataclasses.replace(WHOLE, partitions=(metadata,))
 
 
 async def a_list_fails(harness: ReconcileHarness) -> None:
@@ -351,6 +375,10 @@ SCENES: dict[Reason, Callable[[ReconcileHarness], Awaitable[None]]] = {
     Reason.IMAGE_FAILED: an_image_does_not_exist,
     Reason.CONFIG_FAILED: a_setting_crashes_a_broker,
     Reason.LEVEL_PASSED: a_level_was_left_for_good,
+    Reason.OPERATOR_UPGRADE_SKIPPED: an_operator_was_skipped,
+    Reason.BROKER_UPGRADE_SKIPPED: a_release_of_the_brokers_was_skipped,
+    Reason.LEVEL_PINNED: the_level_is_pinned,
+    Reason.LEVEL_TOO_LOW: the_level_is_too_low,
     Reason.PODS_REFUSED: a_quota_refuses_pods,
     Reason.VOLUME_STUCK: a_pod_cannot_run_where_its_volume_is,
     Reason.UNSCHEDULABLE: a_pod_asks_for_too_much,

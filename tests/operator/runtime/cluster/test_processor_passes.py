@@ -17,7 +17,6 @@ from quorate_operator.clients import processors
 from quorate_operator.manifests import parsing
 from quorate_operator.plan.processors import suspension
 from quorate_operator.processor_facts import ProcessorFacts
-from quorate_testkit.operator.objects import copied
 from quorate_testkit.operator.reconcile_harness import BC, ReconcileHarness, running_reconciler
 from quorate_testkit.operator.scene import NOW, Scene
 
@@ -192,21 +191,6 @@ def test_changing_figures_and_missing_reports_do_not_write_the_status_in_every_p
         assert harness.fake.writes == []
 
     run(story, ALERTS)
-
-
-def test_pods_get_no_processors_while_the_brokers_are_too_old():
-    async def story(harness: ReconcileHarness) -> None:
-        before = copied(pod_spec(harness))
-        harness.edit(flanking={"replicas": 2, "processors": [ALERTS]})
-        for is_supported in (False, None):
-            harness.admin.processor_facts = ProcessorFacts(is_supported=is_supported)
-            await harness.run()
-            assert (entry(harness)["reason"], pod_spec(harness)) == ("VersionTooOld", before)
-        report(harness)
-        await harness.run()
-        assert len(pod_spec(harness)["containers"]) == 2
-
-    run(story)
 
 
 def test_pods_get_no_processors_without_a_suitable_listener():

@@ -338,8 +338,8 @@ async def test_the_brokers_container_is_found_by_name_after_an_injected_one(harn
     for number in range(3):
         pod = harness.fake.objects["pods", "shop", f"orders-broker-{number}"]
         pod["spec"]["containers"].insert(0, {"name": "mesh", "image": "mesh:1"})
-    members = tuple(Member(n, f"inc-{n}", "0.1.0", feature_level=3) for n in (1, 2, 3))
-    harness.says = [scene.view(2, 5, members=members, feature_level=3)] * 3
+    members = tuple(Member(n, f"inc-{n}", "0.1.0", feature_level=16) for n in (1, 2, 3))
+    harness.says = [scene.view(2, 5, members=members)] * 3
     await harness.run()
     assert [one["image"] for one in harness.status["images"]] == ["quorate-broker:0.1.0"]
 

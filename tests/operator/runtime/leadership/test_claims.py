@@ -193,27 +193,21 @@ def test_a_single_operator_writes_its_name_once():
     run(story())
 
 
-def test_the_name_has_a_suffix_from_the_first_pool_until_the_last_one_is_drained():
+def test_a_remark_after_the_operators_name_is_not_part_of_the_name():
     async def story():
         async with asyncio.TaskGroup() as group:
             both = Operators(group)
 
-            async def set_pools(part: str, pools: list[str]) -> str:
-                both.cluster.store.own(BC, (part, "pools"), pools)
-                await both.pass_time(2)
-                return both.status["operator"]
-
+            both.cluster.store.own(BC, ("status", "operator"), "team/one (pools)")
             both.start("team/one")
-            assert await set_pools("spec", ["fast"]) == "team/one (pools)"
-            await set_pools("status", ["fast"])
-            assert await set_pools("spec", []) == "team/one (pools)"
+            await both.pass_time(2)
+            assert both.passes["team/one"].count > 0
             both.start("team/two")
             await both.pass_time(10 * MINUTE)
             assert both.passes["team/two"].count == 0
             both.tasks["team/one"].cancel()
             await both.pass_time(7 * MINUTE)
-            assert both.status["operator"] == "team/two (pools)"
-            assert await set_pools("status", []) == "team/two"
+            assert both.status["operator"] == "team/two"
             both.stop()
 
     run(story())

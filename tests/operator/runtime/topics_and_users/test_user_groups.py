@@ -7,25 +7,18 @@ from unittest import mock
 import httpx
 import pytest
 
-from quorate_broker.core.metadata.records import USER_GROUPS
 from quorate_broker.interfaces.admin import app
 from quorate_operator.clients import users
 from quorate_operator.clients.admin import HttpAdmin
 from quorate_operator.clients.brokers import Brokers
 from quorate_operator.facts import UserChange
-from quorate_operator.plan.access.assessment import GROUP_ACLS_LEVEL
 from quorate_testkit.broker.fakes.admin_view import FakeView
 from quorate_testkit.operator.declared_harness import RIGHT, UserHarness, with_users
 
 
 @with_users
-async def test_a_member_waits_for_the_feature_level_and_then_follows_its_resource(world):
-    world.feature_level = USER_GROUPS - 1
+async def test_a_member_follows_its_resource(world):
     world.declare("ann", groups=["a", "b"])
-    world.declare("bob")
-    await world.run()
-    assert (world.reason("ann"), [*world.store.users()]) == ("FeatureLevelTooLow", ["bob"])
-    world.feature_level = USER_GROUPS
     for groups in (["a", "b"], ["b"], []):
         world.edit("ann", groups=groups)
         await world.settle()
@@ -34,7 +27,6 @@ async def test_a_member_waits_for_the_feature_level_and_then_follows_its_resourc
 
 @with_users
 async def test_a_user_leaves_a_group_that_its_namespace_may_no_longer_use(world):
-    world.feature_level = USER_GROUPS
     world.declare("ann", groups=["pay-team", "admins"])
     await world.settle()
     limits = {"namespace": "shop", "userPrefixes": [""], "userGroupPrefixes": ["pay-"]}
@@ -71,7 +63,7 @@ async def with_real_brokers():
         brokers, admin = RealBrokers(), HttpAdmin(Brokers())
         with mock.patch.object(admin, "_send", brokers.send):
             world.admin.users, world.admin.change_users = admin.users, admin.change_users
-            world.feature_level, world.marking_id = GROUP_ACLS_LEVEL, "id-1"
+            world.marking_id = "id-1"
             yield world, brokers
 
 
@@ -125,10 +117,7 @@ def test_only_its_own_prefixes_let_a_namespace_declare_a_group():
 
 
 @with_users
-async def test_a_group_waits_for_the_feature_level_and_has_nothing_but_acls(world):
-    world.feature_level = GROUP_ACLS_LEVEL - 1
-    declare_group(world, "team")
+async def test_a_group_has_nothing_but_acls(world):
     world.declare("with-password", groupName="other")
     await world.run()
-    reasons = world.reason("team"), world.reason("with-password")
-    assert (reasons, world.store.users()) == (("FeatureLevelTooLow", "InvalidSpec"), {})
+    assert (world.reason("with-password"), world.store.users()) == ("InvalidSpec", {})

@@ -20,17 +20,15 @@ TLS = {"type": "tls"}
 
 
 @pytest.mark.parametrize("kind", ["scram-sha-512", "tls"])
-@pytest.mark.parametrize("is_of_an_earlier_version", [False, True])
+@pytest.mark.parametrize("lacks_annotation", [False, True])
 @with_users
-async def test_a_restored_secret_is_adopted_with_its_credentials(
-    world, kind, is_of_an_earlier_version
-):
+async def test_a_restored_secret_is_adopted_with_its_credentials(world, kind, lacks_annotation):
     world.declare("app", authentication={"type": kind}, acls=[RIGHT])
     await world.settle()
     files, at_brokers = world.files("app"), world.store.version
     for plural in ("secrets", "brokerusers"):
         world.fake.put(plural, world.remove(plural, "app"))
-    if is_of_an_earlier_version:
+    if lacks_annotation:
         del world.secret("app")["metadata"]["annotations"][CLUSTER_REF_ANNOTATION]
     await world.settle()
     assert (world.files("app"), world.store.version) == (files, at_brokers)

@@ -9,7 +9,6 @@ from quorate_operator import model
 from quorate_operator.clients import kube
 from quorate_operator.clients.kube import KubeError
 from quorate_operator.names import Key
-from quorate_operator.plan.access.assessment import GROUP_ACLS_LEVEL
 from quorate_operator.runtime.watches import metadata_watch
 from quorate_operator.runtime.watches.resource_index import ResourceIndex
 from quorate_testkit.operator.declared_harness import LEADER, TopicHarness, UserHarness
@@ -173,7 +172,6 @@ def test_acls_are_kept_for_a_successor_that_the_index_lacks(monkeypatch, named):
 
     async def story():
         async with UserHarness.connect() as world:
-            world.feature_level = GROUP_ACLS_LEVEL
             for number in range(4):
                 world.fake.put("brokerusers", resource(f"other-{number}", cluster="other"))
             world.fake.put("brokerusers", resource("old", acls=acls, **named))

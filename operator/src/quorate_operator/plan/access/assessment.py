@@ -12,7 +12,7 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping
-from typing import ClassVar, Final
+from typing import ClassVar
 
 from quorate_operator.facts import DeclaredUser, Json, Secret, User, UserChange
 from quorate_operator.manifests import binding_secret
@@ -29,11 +29,6 @@ from quorate_operator.plan.access.context import Identity, UsersContext
 from quorate_operator.plan.declared import owners
 from quorate_operator.plan.declared.assessment import Assessment
 from quorate_operator.plan.declared.owners import Problem
-
-GROUPS_LEVEL: Final = 13
-"""The first feature level at which brokers store the groups of users."""
-GROUP_ACLS_LEVEL: Final = 14
-"""The first feature level at which all brokers let the operator replace the ACLs of a group."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -81,7 +76,6 @@ def assess(
         _find_refusal(context, user)
         or _find_invalid_name(user)
         or owners.find_wait(context, user, is_answered=context.users is not None)
-        or _find_missing_level(context, user)
         or user_secret.find_problem(context, user)
         or _find_identity(context, user)
     )
@@ -156,19 +150,6 @@ def _find_invalid_name(user: DeclaredUser) -> Problem | None:
         if not re.fullmatch(SECRET_NAME_PATTERN, name):
             return Problem("InvalidName", f"No Secret can be named {name}: {SECRET_NAME_FORM}.")
     return None
-
-
-def _find_missing_level(context: UsersContext, user: DeclaredUser) -> Problem | None:
-    """A user is not created without its groups, because their ACLs may deny something."""
-    assert user.spec is not None
-    level = GROUP_ACLS_LEVEL if user.spec.group_name else GROUPS_LEVEL if user.spec.groups else 0
-    if context.feature_level >= level:
-        return None
-    message = (
-        f"Groups need feature level {level}, but the cluster is at level "
-        f"{context.feature_level}: upgrade the brokers, and raise or remove spec.metadataVersion."
-    )
-    return Problem("FeatureLevelTooLow", message, needs_user=False, is_awaited=True)
 
 
 def _find_withdrawn(context: UsersContext, user: DeclaredUser) -> Iterator[UserChange]:

@@ -79,7 +79,6 @@ def find_change(
     if change == UserChange(name) and groups == present.groups:
         return None
     # Unchanged groups are sent too, because emptying the other parts would else delete the user.
-    # Older brokers reject the field.
     return dataclasses.replace(change, groups=groups) if groups or present.groups else change
 
 

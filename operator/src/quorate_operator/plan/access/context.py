@@ -53,8 +53,7 @@ class UsersContext(DeclaredContext[DeclaredUser]):
     record_owners: Owners = frozenset()
     """The owners of the record's ConfigMap. Kubernetes keeps the record while any owner exists."""
     marking_id: str = ""
-    """The cluster id for the marks of managed users, or "" if the brokers cannot store marks."""
-    feature_level: int = 0
+    """The cluster id for the marks of managed users, or "" while there is no leader."""
     is_record_foreign: bool = False
     """Whether an unrelated ConfigMap already has the name of the record's ConfigMap."""
     granted: Mapping[str, str] = dataclasses.field(default_factory=dict)

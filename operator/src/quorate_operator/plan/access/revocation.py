@@ -25,7 +25,6 @@ This module does no I/O. Read next: `manifests/managed_users.py`, for the record
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 
 from quorate_operator.facts import DeclaredUser, UserChange
 from quorate_operator.names import USER_FINALIZER
@@ -34,15 +33,12 @@ from quorate_operator.plan.access.assessment import assess
 from quorate_operator.plan.access.context import UsersContext
 from quorate_operator.plan.declared.owners import find_owners, find_unlisted_namespaces
 
-MARKS_LEVEL: Final = 10
-"""The first feature level at which brokers store marks."""
-
 
 def find_holders(context: UsersContext) -> dict[str, str]:
     """Returns the new contents of the record: the managing `BrokerUser` of each user.
 
-    Users named in the status of a `BrokerUser` are included, because older operator versions kept
-    no record.
+    Users named in the status of a `BrokerUser` are included, because the record may have been
+    deleted.
     """
     reported = {one.status.user_name: str(one) for one in context.declared if one.status.user_name}
     managing = {name: str(one) for name, one in find_owners(context).items() if one.is_managed}

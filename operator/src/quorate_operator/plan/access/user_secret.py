@@ -47,7 +47,7 @@ def find_own(context: UsersContext, user: DeclaredUser) -> Secret | None:
 
 def _is_restored(secret: Secret, user: DeclaredUser) -> bool:
     """Whether the Secret was restored from a backup: it has no owner, and matches the user and the
-    cluster. An older Secret without a cluster annotation matches any cluster.
+    cluster. A Secret without a cluster annotation matches any cluster.
     """
     cluster = binding_secret.name_cluster(user)
     return (

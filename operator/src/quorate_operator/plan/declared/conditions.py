@@ -17,6 +17,7 @@ from typing import Final
 
 from quorate_operator.clock import stamp
 from quorate_operator.model.status import Condition, ConditionState, DeclaredStatus
+from quorate_operator.names import Key
 from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT
 from quorate_operator.plan.declared.context import D, DeclaredContext
 from quorate_operator.plan.declared.owners import Problem
@@ -26,7 +27,7 @@ TRANSIENT: Final = frozenset({"BrokersUnavailable", "Unseen"})
 """The reasons of transient problems. These problems do not replace a status that was written for
 the resource's current generation.
 """
-UNKNOWN: Final = TRANSIENT | {"VersionTooOld", "InvalidSpec"}
+UNKNOWN: Final = TRANSIENT | {"InvalidSpec"}
 """Problems that leave the state of the topic or user unknown."""
 IDLE: Final = frozenset({"Paused", "Mirrored"})
 """Problems that only mean that the operator is waiting for the user; nothing is wrong."""
@@ -38,6 +39,10 @@ CHECKED_WITHOUT_BROKERS: Final = frozenset(
 """Problems that the operator can check without the brokers. An old status with one of these
 problems is replaced even while the brokers are unreachable.
 """
+
+
+def describe_invalid_cluster(key: Key) -> str:
+    return f"BrokerCluster {key} is invalid, or too old for this operator: see its status."
 
 
 def keeps_status(resource: D, problem: Problem | None) -> bool:

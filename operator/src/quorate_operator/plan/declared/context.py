@@ -29,8 +29,6 @@ class DeclaredContext(Generic[D]):
     now: datetime.datetime
     unanswered: str = ""
     """Why the brokers did not answer."""
-    is_final: bool = False
-    """Whether the brokers' version is too old, so that a retry cannot help."""
     unseen: frozenset[str] = frozenset()
     """Namespaces whose resources could not be listed."""
     changed: frozenset[str] = frozenset()

@@ -93,8 +93,7 @@ def find_wait(context: DeclaredContext[D], resource: D, *, is_answered: bool) ->
         return Problem("Unseen", message, needs_user=False)
     if not is_answered:
         message = context.unanswered or "The brokers do not answer."
-        reason = "VersionTooOld" if context.is_final else "BrokersUnavailable"
-        return Problem(reason, message, needs_user=context.is_final)
+        return Problem("BrokersUnavailable", message, needs_user=False)
     return None
 
 

@@ -4,16 +4,11 @@ The operator announces their removal as soon as the spec asks for it. The broker
 brokers neither votes nor replicas, and check whether all replicas fit on those that stay. After the
 drain, they keep the empty brokers as members for `scaling.keepAddresses`.
 
-Brokers below feature level 16 know no announcements, and remove a broker as soon as it is empty. If
-a whole pool leaves, the operator therefore waits before the drain instead. Clients learn the new
-addresses in either case.
-
 This module does no I/O. Read next: `scaling.py`, which takes the steps.
 """
 
 from __future__ import annotations
 
-import datetime
 from collections.abc import Iterator
 from typing import Final
 
@@ -43,8 +38,6 @@ def plan_announcements(
     context: ReconcileContext, view: View
 ) -> Iterator[PlanDeparture | Decommission]:
     """Announces removals, and withdraws the announcements of brokers that stay after all."""
-    if view.departures is None:
-        return
     leaving = () if context.id_conflicts else list_leaving(context, view)
     with_address = () if _are_stranded(context, view) else size.list_current(context)
     has_replicas = context.survey is not None and context.survey.replicas_left > 0
@@ -72,8 +65,6 @@ def find_obstacle(context: ReconcileContext, view: View) -> Blocked | None:
     if all(one.draining for one in leaving):
         return None
     pod = context.names.broker_pod(leaving[0].node_id)
-    if view.departures is None:
-        return Blocked(Reason.KEEPING_ADDRESSES, pod) if _waits_first(context, leaving) else None
     node_ids = {one.node_id for one in leaving}
     if not all(one.draining or one.node_id in view.departures for one in leaving):
         return Blocked(Reason.CHECKING_ROOM, pod)
@@ -101,20 +92,3 @@ def _count_growth(context: ReconcileContext) -> int:
         for claim in growth.list_claims(context, pool)
         if claim.node_id in context.wanted_ids
     )
-
-
-def empties_a_pool(context: ReconcileContext, leaving: list[Member]) -> bool:
-    """Whether a running broker leaves with its whole pool."""
-    pools = (context.pool(context.names.pool_of(one.node_id)) for one in leaving if one.alive)
-    return not all(one.replicas for one in pools)
-
-
-def _waits_first(context: ReconcileContext, leaving: list[Member]) -> bool:
-    """Whether brokers without announcements have yet to keep their addresses."""
-    if any(one.draining for one in leaving) or not empties_a_pool(context, leaving):
-        return False
-    before = context.previous.scaling
-    if before is None or before.phase != "KeepingAddresses":
-        return True
-    waited = context.observed.now - datetime.datetime.fromisoformat(before.since)
-    return waited.total_seconds() < count_keep_s(context)

@@ -51,8 +51,7 @@ def _find_phase_of_removal(context: ReconcileContext, view: View) -> ScalingPhas
     leaving = departures.list_leaving(context, view)
     before = context.previous.scaling
     if not any(one.draining for one in leaving):
-        waits_first = view.departures is None and departures.empties_a_pool(context, leaving)
-        return "KeepingAddresses" if waits_first else "CheckingRoom"
+        return "CheckingRoom"
     if context.survey is None:
         return before.phase if before else "MovingData"
     if context.survey.replicas_left or not all(one.draining for one in leaving):

@@ -99,8 +99,8 @@ def _can_replace(context: ReconcileContext, new: Member, old: Member) -> bool:
     """A load balancer can take minutes to assign the address of a new broker."""
     if context.names.pool_of(new.node_id) == context.names.pool_of(old.node_id):
         return True
-    served = (one.name for one in context.spec.listeners if (old.advertised or {}).get(one.name))
-    return new.advertised is None or all(map(new.advertised.get, served))
+    served = (one.name for one in context.spec.listeners if old.advertised.get(one.name))
+    return all(map(new.advertised.get, served))
 
 
 def is_draining(context: ReconcileContext) -> bool:
@@ -131,7 +131,7 @@ def _plan_decommissions(
         return
     yield from departures.plan_announcements(context, cluster.view)
     pods = {one.node_id: one for one in context.observed.pods_of("broker")}
-    for number in _find_departed_brokers(context, cluster.view):
+    for number in _find_departed_brokers(context):
         pod = pods.get(number)
         if number not in context.wanted_ids:
             continue
@@ -149,15 +149,12 @@ def _plan_decommissions(
             yield Decommission(member.node_id, surplus)
 
 
-def _find_departed_brokers(context: ReconcileContext, view: View) -> tuple[int, ...]:
+def _find_departed_brokers(context: ReconcileContext) -> tuple[int, ...]:
     """Returns the brokers that have left, according to the leader's survey in this reconciliation.
 
-    The cached `view` is only a fallback, because it may still list a broker that was just
-    readmitted.
+    The cached view may still list a broker that was just readmitted.
     """
-    if context.survey is None:
-        return ()
-    return view.departed if context.survey.departed is None else context.survey.departed
+    return context.survey.departed if context.survey else ()
 
 
 def _find_blockers(context: ReconcileContext, cluster: ClusterState) -> Iterator[Blocked]:

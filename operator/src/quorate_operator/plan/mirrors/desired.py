@@ -102,7 +102,7 @@ def build(spec: BrokerMirrorSpec, secrets: Mapping[str, Secret | Problem]) -> De
         else:  # but the source may have taken a SASL password from the same file
             source[field] = secret.files[key]
         inputs += secret.uid, secret.resource_version
-    if spec.initial_role:  # older brokers refuse the field
+    if spec.initial_role:
         selection["initial_role"] = spec.initial_role.lower()
     digest = hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()[:16]
     return Desired(selection, source, digest)

@@ -90,8 +90,8 @@ def find_actions(
             asked.force or "missing-records" in asked.accept
         ):
             return
-        body = asked.model_dump(include={"topics", "force", "allow_writable_source"})
-        newer = {"accept": asked.accept, "drill": asked.action == "Drill"}
-        body |= {name: value for name, value in newer.items() if value}  # older brokers refuse them
+        body = asked.model_dump(include={"topics", "force", "allow_writable_source", "accept"})
+        if asked.action == "Drill":
+            body["drill"] = True
         verb = "promote" if asked.action == "Drill" else asked.action.lower()
         yield Request("POST", body, verb), dataclasses.replace(applied, sequence=asked.sequence)

@@ -63,8 +63,8 @@ def keep_ip_families(
 ) -> Iterator[Json]:
     """Yields the desired objects, without changing the `ipFamilyPolicy` of existing Services.
 
-    A single-stack Service must stay single-stack. Either a user chose that policy, or an earlier
-    operator version created the Service for brokers that listen only on IPv4.
+    A single-stack Service must stay single-stack. A user may have chosen that policy, and clients
+    may depend on it.
     """
     for manifest in desired:
         found = live.get((manifest["kind"], manifest["metadata"]["name"]))

@@ -60,7 +60,7 @@ def _find_accepted(context: ReconcileContext) -> dict[str, str] | None:
 
 
 def _read_from_file(context: ReconcileContext, name: str) -> dict[str, str]:
-    """Returns a location of data that an earlier operator wrote, since records may be there."""
+    """Returns a location of data that the file already has, since records may be there."""
     files = _find_config_map(context).get("data") or {}
     with contextlib.suppress(KeyError, ValueError):
         written = tomllib.loads(files.get(TLS_FILE) or files[PLAIN_FILE])

@@ -19,9 +19,6 @@ class Problem(NamedTuple):
     message: str
 
 
-TOO_OLD: Final = Problem(
-    "VersionTooOld", "The brokers' version does not support processors: upgrade spec.version."
-)
 NO_LISTENER: Final = Problem(
     "NoListener",
     "No listener is suitable for processors: add an internal listener whose authentication.type is"
@@ -36,14 +33,5 @@ def list_previous(context: ReconcileContext) -> list[ProcessorStatus]:
 
 
 def find_problem(context: ReconcileContext) -> Problem | None:
-    """Returns the reason why no processor can run, or None.
-
-    While the brokers do not respond, their last known version is used. Otherwise, a leader election
-    could change the pod template.
-    """
-    if processors.find_listener(context.spec) is None:
-        return NO_LISTENER
-    is_supported = context.observed.processors.is_supported
-    if is_supported is None:
-        is_supported = all(one.reason != TOO_OLD.reason for one in list_previous(context))
-    return None if is_supported else TOO_OLD
+    """Returns the reason why no processor can run, or None."""
+    return NO_LISTENER if processors.find_listener(context.spec) is None else None

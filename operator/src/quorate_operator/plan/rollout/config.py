@@ -9,8 +9,7 @@ removed from the spec returns to its default. A cluster whose metadata has no se
 settings from the brokers' configuration files. A few settings (`is_node_setting`) exist only in
 those files.
 
-This module does no I/O. Read next: `levels.py`, which raises the feature level. From level 3,
-settings are stored in the metadata.
+This module does no I/O. Read next: `levels.py`, which raises the feature level.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A spec that needs an unknown node setting is invalid, because the setting may protect the cluster.
 An unknown cluster-wide setting is left out of the file, which has only its initial value. Images
-that are not one of the earlier releases in `model/released_settings.json` are not checked.
+that are not one of the releases in `model/released_settings.json` are not checked.
 
 This module does no I/O. Read next: `plan/objects/revision_files.py`.
 """
@@ -62,7 +62,7 @@ def _identify(context: ReconcileContext, image: str) -> Release | None:
     build may have the operator's own version and more settings, so that version is no proof."""
     levels = [seen.feature_level for seen in context.previous.images if seen.image == image]
     possible = [one for one in RELEASES if one.level in levels or not levels]
-    if len(possible) > 1:
+    if len(possible) > 1 or not levels:
         tag = image.partition("@")[0].rpartition(":")[2]
         possible = [one for one in possible if one.version == tag]
     return next((one for one in possible if one.version != VERSION), None)

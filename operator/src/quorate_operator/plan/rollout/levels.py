@@ -17,6 +17,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from quorate_operator.model.status import SeenImage
+from quorate_operator.plan import upgrade_window
 from quorate_operator.plan.actions import RaiseLevel
 from quorate_operator.plan.blocked import Blocked, Reason
 from quorate_operator.plan.cluster_state import ClusterState
@@ -32,7 +33,10 @@ def plan_upgrade(
     """Raises the feature level to the highest level that all brokers support, up to
     `spec.metadataVersion`. The level stays unchanged during a rolling restart."""
     view = cluster.view
-    if view is None or rolling or context.spec.hibernate or not view.feature_level:
+    if view is None or not upgrade_window.has_level(view):
+        yield from upgrade_window.plan_entry(context)
+        return
+    if rolling or context.spec.hibernate:
         return
     pods = {pod.node_id: pod for pod in context.observed.pods_of("broker")}
     if any(

@@ -31,8 +31,6 @@ LISTED = 8
 NO_LEADER = -1
 MAJORITY_WITHOUT_ONE = 3
 """The size of the smallest cluster that keeps a majority when one broker's data is deleted."""
-SURVIVOR_LEVEL = 16
-"""At this feature level, every broker continues a topic's partition with one of two replicas."""
 
 
 def restart_blockers(
@@ -171,15 +169,13 @@ def _is_replicated_without(partition: Partition, going: int) -> bool:
     return set(partition.replicas) - {going} <= set(partition.in_sync)
 
 
-def find_two_replica_partitions(survey: Survey, view: View | None, going: int) -> tuple[str, ...]:
+def find_two_replica_partitions(survey: Survey, going: int) -> tuple[str, ...]:
     """Returns the broker's partitions that have two replicas, and would need `recover` if the
     broker's data were deleted. The metadata always does, because it cannot admit the new volume."""
     paths = (
         one.path for one in survey.partitions if len(one.replicas) == 2 and going in one.replicas
     )
-    topics_survive = view is not None and view.feature_level >= SURVIVOR_LEVEL
-    is_metadata_safe = len(survey.members) >= MAJORITY_WITHOUT_ONE
-    if topics_survive and is_metadata_safe:
+    if len(survey.members) >= MAJORITY_WITHOUT_ONE:
         return tuple(path for path in paths if not path.startswith("kafka/"))[:LISTED]
     return tuple(paths)[:LISTED]
 

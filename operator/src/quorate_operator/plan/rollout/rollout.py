@@ -32,7 +32,7 @@ from quorate_operator.facts import METADATA_PATH, Pod
 from quorate_operator.model.base import seconds
 from quorate_operator.model.lifecycle import DEFAULT_TIMEOUT_PER_NODE
 from quorate_operator.names import APPROVED_ANNOTATION
-from quorate_operator.plan import cluster_state, identity
+from quorate_operator.plan import cluster_state, identity, upgrade_window
 from quorate_operator.plan.actions import Replace, Restart, Step, Transfer
 from quorate_operator.plan.blocked import NEEDS_MANUAL_ACTION, Blocked, Reason
 from quorate_operator.plan.cluster_state import ClusterState
@@ -210,6 +210,7 @@ def _restart_step(
     blocked = (
         *failed_config.find_blockers(context),
         *find_approval_blockers(context, cluster),
+        *upgrade_window.find_restart_blockers(cluster.view),
         *levels.find_image_blockers(context, cluster, context.image("broker")),
         *restart_safety.restart_blockers(
             context, cluster, pod, {one.name for one, _ in outdated.find_outdated(context, cluster)}
@@ -248,7 +249,7 @@ def _quorum_loss_blockers(
     """
     if context.survey is None or not _has_ephemeral_data(context):
         return ()
-    pairs = restart_safety.find_two_replica_partitions(context.survey, cluster.view, going)
+    pairs = restart_safety.find_two_replica_partitions(context.survey, going)
     is_only_voter = context.survey.voters == (going,) != context.survey.members
     return (
         *([Blocked(Reason.ONLY_COPY, METADATA_PATH)] if is_only_voter else ()),

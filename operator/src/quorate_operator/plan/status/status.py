@@ -33,7 +33,7 @@ from quorate_operator.model.status import (
     StorageStatus,
 )
 from quorate_operator.names import POOL_LABEL, selector_text
-from quorate_operator.plan import cluster_state, running_specs
+from quorate_operator.plan import cluster_state, running_specs, upgrade_window
 from quorate_operator.plan.backups import review
 from quorate_operator.plan.blocked import Blocked, Reason, describe_blockers
 from quorate_operator.plan.cluster_state import ClusterState
@@ -168,6 +168,16 @@ def report_invalid_spec(
     )
 
 
+def report_outside_window(
+    previous: BrokerClusterStatus, now: str, generation: int, obstacle: Blocked
+) -> BrokerClusterStatus:
+    """Keeps the previous status, and sets Stalled because the cluster is outside the upgrade
+    window. `operatorVersion` stays, because this operator has not reconciled the cluster."""
+    verdict = Verdict("Stalled", "True", obstacle.reason.value, f"{obstacle.sentence}.")
+    updated = _replace_conditions(previous, [verdict], now, generation)
+    return updated.model_copy(update={"blocked_by": _as_status((obstacle,))})
+
+
 def report_failure(
     previous: BrokerClusterStatus, now: str, generation: int, why: str
 ) -> BrokerClusterStatus:
@@ -253,9 +263,12 @@ def _rollout(
 
 
 def _level(context: ReconcileContext, cluster: ClusterState) -> int | None:
-    """Returns the feature level from the leader, or the last known one while there is no leader."""
-    reported = cluster.view.feature_level if cluster.view else 0
-    return reported or context.previous.metadata_version
+    """Returns the feature level from the leader, or else the last known one. A level through which
+    a new cluster passes is not recorded, because it would count as outside the upgrade window."""
+    view = cluster.view
+    if view is not None and upgrade_window.has_level(view):
+        return view.feature_level
+    return context.previous.metadata_version
 
 
 def _storage(context: ReconcileContext) -> StorageStatus | None:

@@ -34,11 +34,9 @@ def find_warnings(context: ReconcileContext, passed: ExecutionResult) -> list[Ve
         capacity = growth.count_bytes(claim.capacity)
         limit = str(pool.storage.max_size)
         allowed = growth.choose_size(context, pool)
-        if (wanted or 0) > capacity >= growth.count_bytes(limit):
+        if wanted > capacity >= growth.count_bytes(limit):
             at_limit[claim.name] = limit
-        if (wanted or 0) > capacity >= growth.count_bytes(allowed) and growth.is_short(
-            context, pool
-        ):
+        if wanted > capacity >= growth.count_bytes(allowed) and growth.is_short(context, pool):
             at_quota.append(claim.name)
     limits = ", ".join(dict.fromkeys(at_limit.values()))
     for reason, head, details in (
@@ -64,11 +62,6 @@ def find_warnings(context: ReconcileContext, passed: ExecutionResult) -> list[Ve
             "Volumes are filling, but the namespace's ResourceQuota has no room to expand the"
             " volumes of all brokers. Raise the quota, or reduce the retention of topics: ",
             tuple(at_quota),
-        ),
-        (
-            "BrokersTooOld",
-            "Upgrade the brokers, which are too old to report the size that these volumes need: ",
-            tuple(one.name for one, wanted in reports if wanted is None),
         ),
     ):
         if details:

@@ -134,7 +134,7 @@ def _changes(
     if put or drop:
         yield TopicChange("alter_configs", declared.declares, {"set": put, "delete": sorted(drop)})
     differs = spec.replicas not in (None, topic.replicas)
-    if differs and topic.is_resizing is not None and manages_replicas(declared, topic):
+    if differs and manages_replicas(declared, topic):
         factor = {"replication_factor": spec.replicas}
         yield TopicChange("set_replication_factor", declared.declares, factor)
 
@@ -167,10 +167,7 @@ def _find_difference(spec: BrokerTopicSpec, topic: Topic) -> Problem | None:
         return Problem("PartitionsCannotShrink", message)
     if spec.replicas is not None and spec.replicas != topic.replicas:
         advice = (
-            "the brokers' version cannot change that. Upgrade the brokers, or set spec.replicas to"
-            f" {topic.replicas}."
-            if topic.is_resizing is None
-            else "the operator removes no replicas when it adopts a topic. Set spec.replicas to"
+            "the operator removes no replicas when it adopts a topic. Set spec.replicas to"
             f" {topic.replicas}. You can lower it afterwards."
         )
         message = f"The partitions have {topic.replicas} replicas, and spec.replicas is"

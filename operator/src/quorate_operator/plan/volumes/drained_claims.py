@@ -64,7 +64,7 @@ def _list_unmarked(context: ReconcileContext) -> Iterator[VolumeClaim]:
     """Yields the claims of removed brokers that are not marked yet. Another cluster's data may
     still be needed, although its broker is not a member of this cluster."""
     unused = size.list_unused_claims(context)
-    departed = (context.survey and context.survey.departed) or ()
+    departed = context.survey.departed if context.survey else ()
     for claim in context.observed.volumes:
         is_removed = claim.node_id in departed and claim.node_id not in context.wanted_ids
         is_own = not (claim.terminating or identity.is_foreign(context, claim))

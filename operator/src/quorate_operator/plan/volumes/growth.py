@@ -102,7 +102,7 @@ def _find_wanted_size(context: ReconcileContext, pool: Pool) -> str:
     needed = (
         _round_up(wanted)
         for claim, wanted in list_reports(context, pool)
-        if wanted and wanted > count_bytes(claim.capacity) and not is_pending(claim)
+        if wanted > count_bytes(claim.capacity) and not is_pending(claim)
     )
     largest = max((storage.size, *requested, *needed), key=count_bytes)
     return max(storage.size, min(storage.max_size, largest, key=count_bytes), key=count_bytes)
@@ -121,7 +121,7 @@ def list_claims(context: ReconcileContext, pool: Pool) -> list[VolumeClaim]:
     ]
 
 
-def list_reports(context: ReconcileContext, pool: Pool) -> Iterator[tuple[VolumeClaim, int | None]]:
+def list_reports(context: ReconcileContext, pool: Pool) -> Iterator[tuple[VolumeClaim, int]]:
     """Yields the claim and `Member.disk_wanted_bytes` of each broker that responds."""
     for claim in list_claims(context, pool):
         view = context.observed.views.get(context.names.broker_pod(claim.node_id))

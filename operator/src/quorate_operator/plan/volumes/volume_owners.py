@@ -6,10 +6,7 @@ Kubernetes garbage-collects the claim when the `BrokerCluster` is deleted. With 
 has no owner. The StatefulSet is never an owner, since a user or a GitOps tool may delete the
 StatefulSet while the cluster stays.
 
-Earlier operator versions set a retention policy that made the StatefulSet an owner of the claims.
-Once that policy is gone, Kubernetes removes the StatefulSet's owner reference, but only from claims
-whose pod exists. The operator therefore removes that reference from all claims itself. Owners that
-others have set are kept.
+Owners that others have set are kept.
 
 This module does no I/O. Read next: `volumes.py`.
 """
@@ -47,19 +44,9 @@ def _desired_owners(
     """
     ours = _reference(context)
     goes = context.spec.storage.retention.when_deleted == "Delete"
-    kept = [one for one in before if not _is_dropped(context, one)]
     if not goes or identity.is_foreign(context, claim):
-        return [one for one in kept if one["uid"] != ours["uid"]]
-    return kept if any(one["uid"] == ours["uid"] for one in kept) else [*kept, ours]
-
-
-def _is_dropped(context: ReconcileContext, owner: Json) -> bool:
-    """Whether the owner is the brokers' StatefulSet and its reference can be removed. Kubernetes
-    would add the reference again while the StatefulSet's retention policy is `Delete`."""
-    if (owner["kind"], owner["name"]) != ("StatefulSet", context.names.workload("broker")):
-        return False
-    policy = context.workload("broker").get("spec", {}).get("persistentVolumeClaimRetentionPolicy")
-    return (policy or {}).get("whenDeleted") != "Delete"
+        return [one for one in before if one["uid"] != ours["uid"]]
+    return before if any(one["uid"] == ours["uid"] for one in before) else [*before, ours]
 
 
 def _reference(context: ReconcileContext) -> Json:

@@ -311,7 +311,7 @@ def replacement_blockers(
         found = tuple(Blocked(Reason.ONLY_COPY, path, advice) for path in paths)
     found += tuple(
         Blocked(Reason.NO_MAJORITY, path)
-        for path in restart_safety.find_two_replica_partitions(context.survey, cluster.view, number)
+        for path in restart_safety.find_two_replica_partitions(context.survey, number)
     )
     found += tuple(restart_safety.find_departure_blockers(context, cluster, number))
     if cluster.brokers == 1 and not found:

@@ -29,11 +29,10 @@ from quorate_operator.metrics import WRITES
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.status import BrokerClusterStatus, FailedImage, ListenerStatus
 from quorate_operator.names import STATUS_MANAGER, Key, selector_text
-from quorate_operator.plan import cluster_state, last_valid_spec, running_specs
-from quorate_operator.plan.access.revocation import MARKS_LEVEL
+from quorate_operator.plan import cluster_state, last_valid_spec, running_specs, upgrade_window
 from quorate_operator.plan.actions import Action, TakePermit, Transfer
 from quorate_operator.plan.backups import schedule
-from quorate_operator.plan.blocked import Reason
+from quorate_operator.plan.blocked import Blocked, Reason
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import pools
 from quorate_operator.plan.mirrors.topic_claims import TopicClaims
@@ -80,7 +79,8 @@ class ManagedCluster:
 
     spec: BrokerClusterSpec
     leader: str
-    """The host name of the cluster leader (Kafka's controller); empty while there is no leader."""
+    """The host name of the cluster leader (Kafka's controller). It is empty while there is no
+    leader, and until the feature level is in the upgrade window."""
     versions: Mapping[str, int] = dataclasses.field(default_factory=dict)
     """The leader's change counters for topics and for users, keyed by the resource's plural
     name."""
@@ -98,8 +98,7 @@ class ManagedCluster:
     """The resource version of the ConfigMap that records the managed users, or "" if it is
     missing."""
     marking_id: str = ""
-    """The cluster id for the marks of managed users, or "" if the brokers cannot store marks."""
-    feature_level: int = 0
+    """The cluster id for the marks of managed users, or "" while there is no leader."""
     mirrors: int = 0
     """The number of mirrors on the brokers."""
     topic_claims: TopicClaims | None = dataclasses.field(default_factory=TopicClaims)
@@ -242,6 +241,12 @@ class Reconciler:
         if problem := problem or store_changes.find_creation_problem(context):
             return await self._report_invalid(observed, problem)
         context = pools.resolve(store_changes.keep_if_unsafe(context))
+        if obstacle := upgrade_window.find_obstacle(context):
+            return await self._leave_unchanged(context, obstacle)
+        return await self._observe_subjects_and_pass(context)
+
+    async def _observe_subjects_and_pass(self, context: ReconcileContext) -> Result:
+        observed = context.observed
         try:
             for subject in subjects.SUBJECTS:
                 context = await subject.observe(self._clients, context)
@@ -249,7 +254,7 @@ class Reconciler:
         except KubeError as error:
             if not error.leaving:
                 raise
-            LOGGER.info("%s: its namespace is being deleted", key)
+            LOGGER.info("%s: its namespace is being deleted", observed.key)
             return Result(exists=True, pods=observed.pods, outcome="gone")
 
     def _render(self, context: ReconcileContext) -> tuple[Json, ...]:
@@ -386,6 +391,27 @@ class Reconciler:
         await self._report(observed, before, status, _version(observed))
         return Result(exists=True, pods=observed.pods, outcome="invalid")
 
+    async def _leave_unchanged(self, context: ReconcileContext, obstacle: Blocked) -> Result:
+        """Reports that the cluster is outside the upgrade window. The only change is to raise the
+        feature level, if nothing else is missing."""
+        observed = context.observed
+        self.budget.release(observed.key)
+        if any(pod.uses_https for pod in observed.pods):
+            await self._clients.certificates.sign_in(observed.key)
+        if obstacle.reason is Reason.LEVEL_TOO_LOW:
+            await self._executor.execute(context, tuple(upgrade_window.plan_entry(context)))
+        before = context.previous
+        now = stamp(observed.now)
+        status = status_plan.report_outside_window(before, now, observed.generation, obstacle)
+        await self._report(observed, before, status, _version(observed))
+        return Result(
+            exists=True,
+            pods=observed.pods,
+            poll_s=subjects.POLL_S,
+            blocked=frozenset({obstacle.reason.value}),
+            outcome="invalid",
+        )
+
     async def _report_list_failure(self, observed: Observed) -> Result:
         """Reports that essential objects could not be listed, and changes nothing else."""
         before = _previous_status(observed)
@@ -478,7 +504,7 @@ def _find_failed_image(context: ReconcileContext, default: DefaultImage) -> Fail
 def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus) -> ManagedCluster:
     view = cluster_state.derive(context).view
     pod = leader_pod(context)
-    host = context.names.pod_host(pod) if pod else ""
+    host = context.names.pod_host(pod) if pod and upgrade_window.has_level(view) else ""
     versions = (
         {model.TOPIC_PLURAL: view.topics_version, model.USER_PLURAL: view.users_version}
         if view
@@ -497,9 +523,8 @@ def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus)
         trusted,
         record_owners=managed_users.find_owners(observed.key, uid, observed.volumes),
         record_version=str(record["metadata"]["resourceVersion"]) if record else "",
-        marking_id=view.cluster_id if view and view.feature_level >= MARKS_LEVEL else "",
+        marking_id=view.cluster_id if view else "",
         brokers=sum(one.alive and not one.draining for one in view.members) if view else 0,
-        feature_level=view.feature_level if view else 0,
         mirrors=view.mirrors if view else 0,
         capabilities=_find_capabilities(view) if view else (),
     )

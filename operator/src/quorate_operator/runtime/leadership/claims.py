@@ -9,13 +9,12 @@
                         within seconds. If the field stays for a minute, the other operator
                         counts as gone, and the candidate takes over.
 
-An operator's name is the name of its lease (`leases.py`), so all pods of one Helm release count as
+An operator's name is the name of its lease (`lease.py`), so all pods of one Helm release count as
 one operator, and an upgrade does not change the name. If only one operator watches a cluster, that
 operator writes its name once, and the protocol needs no further writes. The protocol needs no
 permission other than to write the cluster's status.
 
-While a cluster has pools, the name ends in `KNOWS_POOLS`. Operators up to 0.5 would drain the pools
-and delete their Services. They now see another operator's name, and the CRD refuses their takeover.
+A remark may follow the name, after a space. It is not part of the name.
 
 Read next: `reconcile.py`, which reconciles the clusters that this operator manages; `workers.py`.
 """
@@ -36,7 +35,6 @@ from quorate_operator.clients.kube import KubeError
 from quorate_operator.clock import Clock, stamp
 from quorate_operator.facts import Json
 from quorate_operator.metrics import MANAGED_ELSEWHERE
-from quorate_operator.model.pools import KNOWS_POOLS
 from quorate_operator.names import Key
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster.reconcile import Result
@@ -51,10 +49,6 @@ CHECK_S: Final = 15.0
 ASK_INTERVAL_S: Final = 300.0
 """The interval at which a rejected candidate checks again whether the other operator is gone."""
 TAKEOVER_MESSAGE: Final = "this operator manages the cluster from now on"
-UNDECLARED: Final = "not declared in schema"
-"""The API server's error text if the installed CRD is too old to have `status.operator`. The
-operator then manages clusters without that field.
-"""
 
 
 class Step(enum.Enum):
@@ -144,18 +138,15 @@ class Claims:
         status = (found or {}).get("status") or {}
         operator = status.get("operator", "")
         candidate = status.get("operatorCandidate", "")
-        if found is None or (operator == self._name_for(found) and not candidate):
+        is_mine = operator.partition(" ")[0] == self._me
+        if found is None or (is_mine and not candidate):
             return self._record_other_operator(key, None)
-        if operator.removesuffix(KNOWS_POOLS) in ("", self._me):
-            await self._write(key, found, self._name_for(found))
+        if is_mine or not operator:
+            await self._write(key, found, operator or self._me)
             return self._record_other_operator(key, None)
         return await self._handle_other_operator(
             key, found, ObservedClaim(operator, candidate, self._now_s)
         )
-
-    def _name_for(self, cluster: Json) -> str:
-        has_pools = any((cluster.get(part) or {}).get("pools") for part in ("spec", "status"))
-        return self._me + KNOWS_POOLS if has_pools else self._me
 
     async def _handle_other_operator(self, key: Key, cluster: Json, found: ObservedClaim) -> bool:
         seen = self._others.get(key)
@@ -167,7 +158,7 @@ class Claims:
                     found.operator,
                     TAKEOVER_MESSAGE,
                 )
-                await self._write(key, cluster, self._name_for(cluster))
+                await self._write(key, cluster, self._me)
                 return self._record_other_operator(key, None)
             case Step.ASK:
                 asks = f"{self._me} {stamp(self._clock.now())}"
@@ -210,9 +201,4 @@ class Claims:
             },
             "status": status,
         }
-        try:
-            await self._kube.apply(manifest, MANAGER, force=True, part="/status")
-        except KubeError as error:
-            if UNDECLARED not in error.message:
-                raise
-            LOGGER.warning("%s: the CRD is older than this operator: upgrade the CRD", key)
+        await self._kube.apply(manifest, MANAGER, force=True, part="/status")

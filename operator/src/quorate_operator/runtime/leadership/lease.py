@@ -16,7 +16,7 @@ active.
 An active operator stops writing (`may_write`) well before another operator may become active.
 Writes that are still in flight by then fail their preconditions (`plan/rollout/permit.py`).
 
-Read next: `leases.py`, for the additional lease that locks out earlier operator versions.
+Read next: `claims.py`, which decides between the operators of several Helm releases.
 """
 
 from __future__ import annotations
@@ -34,14 +34,6 @@ from quorate_operator.facts import Json
 
 LOGGER: Final = logging.getLogger(__name__)
 KIND: Final = "Lease"
-MARK: Final = "quorate.dev/lease-per-release"
-"""An annotation that marks the lease's holder as an operator of the current version. The value is
-the holder's name. Current versions use one lease per Helm release, whereas earlier versions share
-one lease per namespace (`leases.py`).
-"""
-SHARED: Final = "releases-with-leases-of-their-own"
-"""A placeholder for `holderIdentity`. Earlier operator versions see it as another active operator
-and wait. Operators of the current version treat the lease as available."""
 
 
 class LeaseLost(Exception):
@@ -74,9 +66,6 @@ class Record:
     transitions: int
     since_s: float
     is_abandoned: bool = False
-    is_marked: bool = False
-    """Whether the holder wrote the annotation `MARK`. If so, the operators of other Helm releases
-    may be active at the same time."""
 
 
 class Lease:
@@ -92,6 +81,7 @@ class Lease:
         self._kube = kube
         self._namespace, self._name = place
         self.where = "/".join(place)
+        """The `namespace/name` of the lease, which identifies the operator's Helm release."""
         self._me = me
         self._clock = clock
         self._timing = Timing()
@@ -102,6 +92,12 @@ class Lease:
     def holder(self) -> str:
         """The holder when the lease was last read; empty if the lease is free."""
         return self._record.holder if self._record else ""
+
+    def describe(self) -> list[str]:
+        """Describes the active operator while this process is on standby."""
+        if self.holder in ("", self._me):
+            return []
+        return [f"standby: {self.holder} is active (lease {self.where})"]
 
     def may_write(self) -> bool:
         """Whether this process is certainly the only active operator."""
@@ -115,6 +111,7 @@ class Lease:
             started_s = self._clock.monotonic()
             try:
                 if await self._try(started_s):
+                    LOGGER.info("active")
                     return
             except KubeError as error:
                 if error.message != failed:
@@ -168,7 +165,7 @@ class Lease:
         record = await self._read(now_s)
         if record is None:
             return await self._try_write(self._create(), now_s)
-        if record.holder not in ("", self._me, SHARED) and not self._has_expired(record, now_s):
+        if record.holder not in ("", self._me) and not self._has_expired(record, now_s):
             return False
         return await self._try_write(self._write(record, self._me), now_s)
 
@@ -199,7 +196,6 @@ class Lease:
             spec.get("leaseTransitions") or 0,
             since_s,
             self._is_abandoned(spec),
-            _is_marked(found),
         )
         return self._record
 
@@ -215,11 +211,7 @@ class Lease:
             {
                 "apiVersion": "coordination.k8s.io/v1",
                 "kind": KIND,
-                "metadata": {
-                    "name": self._name,
-                    "namespace": self._namespace,
-                    "annotations": {MARK: self._me},
-                },
+                "metadata": {"name": self._name, "namespace": self._namespace},
                 "spec": self._spec(self._me, 0),
             }
         )
@@ -230,7 +222,7 @@ class Lease:
         if holder not in ("", record.holder):
             transitions += 1
         body = {
-            "metadata": {"resourceVersion": record.version, "annotations": {MARK: holder}},
+            "metadata": {"resourceVersion": record.version},
             "spec": self._spec(holder, transitions),
         }
         found = await self._kube.merge(KIND, self._namespace, self._name, body)
@@ -248,8 +240,3 @@ class Lease:
             "renewTime": now,
             "leaseTransitions": transitions,
         }
-
-
-def _is_marked(lease: Json) -> bool:
-    holder = lease.get("spec", {}).get("holderIdentity")
-    return bool(holder) and (lease["metadata"].get("annotations") or {}).get(MARK) == holder

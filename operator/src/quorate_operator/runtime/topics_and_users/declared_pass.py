@@ -193,8 +193,8 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
             raise
 
     async def report_invalid_cluster(self, key: Key) -> None:
-        """Reports in the resources' status that the cluster has no valid spec."""
-        message = f"The spec of BrokerCluster {key} is invalid: see its status."
+        """Reports in the resources' status that the operator cannot act on the cluster's spec."""
+        message = conditions.describe_invalid_cluster(key)
         await self._report_problem(key, Problem(conditions.CLUSTER_INVALID, message, False))
 
     async def _report_problem(self, key: Key, problem: Problem) -> None:
@@ -243,7 +243,7 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
                 context, changing.get(str(assessment.declared)), assessment
             ),
         )
-        unanswered = bool(leader) and not context.is_final and self._is_unanswered(context)
+        unanswered = bool(leader) and self._is_unanswered(context)
         retries = any(one.retriable for one in context.errors.values())
         failed = bool(unseen) or None in held or None in written or unanswered or retries
         return DeclaredResult(failed, last)

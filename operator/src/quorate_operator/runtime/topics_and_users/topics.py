@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar, Final
 
 from quorate_operator import model
-from quorate_operator.clients.admin import Admin, AdminError, Unsupported
+from quorate_operator.clients.admin import Admin, AdminError
 from quorate_operator.clients.kube import NAME_FIELD, KubeClient
 from quorate_operator.clock import Clock
 from quorate_operator.facts import ChangeError, DeclaredTopic, Json, TopicChange
@@ -70,8 +70,6 @@ class TopicReconciler(DeclaredReconciler[DeclaredTopic, TopicsContext, TopicAsse
             return dataclasses.replace(context, unanswered="The cluster has no leader.")
         try:
             return dataclasses.replace(context, topics=await self._admin.topics(leader))
-        except Unsupported as error:
-            return dataclasses.replace(context, unanswered=str(error), is_final=True)
         except AdminError as error:
             LOGGER.warning("%s: cannot read the topics: %s", context.key, error)
             return dataclasses.replace(context, topics=None)

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar, Final
 
 from quorate_operator import model
-from quorate_operator.clients.admin import Admin, AdminError, Unsupported
+from quorate_operator.clients.admin import Admin, AdminError
 from quorate_operator.clients.kube import NAME_FIELD, KubeClient, KubeError, Preconditions
 from quorate_operator.clock import Clock
 from quorate_operator.facts import ChangeError, DeclaredUser, Json, UserChange
@@ -100,7 +100,6 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
             watched=tuple(filter(None, self._namespaces)),
             record_owners=cluster.record_owners,
             marking_id=cluster.marking_id,
-            feature_level=cluster.feature_level,
         )
         context = await self._with_users(await self._record.read(context), cluster.leader)
         if context.users is None:
@@ -112,8 +111,6 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
             return dataclasses.replace(context, unanswered="The cluster has no leader.")
         try:
             return dataclasses.replace(context, users=await self._admin.users(leader))
-        except Unsupported as error:
-            return dataclasses.replace(context, unanswered=str(error), is_final=True)
         except AdminError as error:
             LOGGER.warning("%s: cannot read the users: %s", context.key, error)
             return dataclasses.replace(context, users=None)

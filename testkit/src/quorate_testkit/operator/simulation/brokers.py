@@ -18,6 +18,7 @@ from typing import Final
 
 from quorate_operator.clients.admin import AdminError
 from quorate_operator.facts import LeaderTerm, Member, Partition, SecurityStatus, Survey, View
+from quorate_operator.model.node_settings import OLDEST_RELEASE
 from quorate_operator.plan.volumes.growth import count_bytes
 from quorate_testkit.operator.objects import Json
 from quorate_testkit.operator.simulation import containers
@@ -84,7 +85,7 @@ class Brokers:
         self.voters: dict[int, float] = {}
         """When each member becomes a voter: until it has caught up, a new member is a learner."""
         self.draining: set[int] = set()
-        self.departures = Departures(are_supported=not options.has_old_brokers)
+        self.departures = Departures()
         self.departed: set[int] = set()
         """The decommissioned ids, which cannot join until they are recommissioned."""
         self.leader = NOBODY
@@ -517,13 +518,14 @@ class Brokers:
             flanking=(),
             healthy=set(self.members) <= self.alive(),
             unhealthy_reasons=(),
+            feature_level=OLDEST_RELEASE.level,
             config=dict(self.settings.values),
             config_version=self.settings.version,
             under_replicated=any(
                 not set(group.replicas) <= group.in_sync for group in self.groups.values()
             ),
             departed=tuple(sorted(self.departed)),
-            departures=self.departures.report(),
+            departures=dict(self.departures.linger_ms),
             room=self.departures.check_room(self.members, self.draining),
             topics_version=self.topics.version,
             users_version=self.users.version,

@@ -12,8 +12,7 @@ from quorate_testkit.operator.simulation.cluster import now_s
 
 
 class Departures:
-    def __init__(self, *, are_supported: bool) -> None:
-        self._are_supported = are_supported
+    def __init__(self) -> None:
         self.linger_ms: dict[int, int] = {}
         self.without_vote: set[int] = set()
         """The brokers that have joined during a departure, or have handed their votes over."""
@@ -24,9 +23,6 @@ class Departures:
     @property
     def is_lingering(self) -> bool:
         return self._empty_since_s is not None
-
-    def report(self) -> dict[int, int] | None:
-        return dict(self.linger_ms) if self._are_supported else None
 
     def check_room(self, members: Collection[int], draining: Collection[int]) -> Room | None:
         leaving = frozenset((*self.linger_ms, *draining))

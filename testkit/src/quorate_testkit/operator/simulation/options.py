@@ -20,8 +20,6 @@ class Options:
     replicas: int = 3
     pool: int = 0
     """The number of brokers in a named pool with which the cluster is created."""
-    has_old_brokers: bool = False
-    """Whether the brokers know no announced departures, as in version 0.6."""
     keep_addresses: str = "5s"
     flanking: int = 0
     partitions: int = 4

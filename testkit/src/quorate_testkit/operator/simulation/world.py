@@ -22,7 +22,6 @@ from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from quorate_operator.facts import TopicChange, UserChange, View
-from quorate_operator.model.pools import KNOWS_POOLS
 from quorate_operator.plan.access import changes
 from quorate_operator.runtime.watches.resync import RESYNC_S
 from quorate_testkit.operator.objects import Json
@@ -377,7 +376,7 @@ class World:
         self.note(f"{operator.name}: {text}")
         if operator.release and not text.startswith("apply brokerclusters/"):
             manager = self.user_actions.resource.get("status", {}).get("operator", "")
-            if operator.release != manager.removesuffix(KNOWS_POOLS):
+            if operator.release != manager:
                 self.laws.broken(f"{operator.release} did: {text}; {manager} is the operator")
         self.laws.looked_s = operator.api.looked_s
         self.laws.received_term = operator.received_term
@@ -417,7 +416,7 @@ def run(
     options = drawing.draw(random.Random(f"options {seed}"))
     if not deeds and seed % 5 == 4:  # the other seeds keep the runs for which they are pinned
         deeds = (*user_actions.DEEDS, *pools.DEEDS)
-        options = dataclasses.replace(options, pool=2 * (seed % 2), has_old_brokers=seed % 3 == 2)
+        options = dataclasses.replace(options, pool=2 * (seed % 2))
     deeds = deeds or (*user_actions.DEEDS, *(user_actions.LATER if seed % 5 == 3 else ()))
     world = World(seed, options, deeds)
     world.write_line = write_line or world.write_line
