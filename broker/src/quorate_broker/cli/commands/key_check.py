@@ -43,7 +43,10 @@ def run(session: Session, chosen: Namespace, key: bytes) -> None:
 
 
 def _describe_missing(topic: str) -> Json:
-    """A mistyped name would otherwise be clean everywhere."""
+    """Return a place with the state `unknown`, for a topic that the cluster does not have.
+
+    Without it, a search in a mistyped topic would find nothing, and report the key as erased.
+    """
     note = f"The cluster has no topic {topic}. Correct the name, or add --deleted if it is right."
     return dict(make_place("brokers", f"topic {topic}", note=note)) | {"state": "unknown"}
 

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from quorate_broker.core.groups.share.report import Jobs
 from quorate_broker.core.security.principal import Operation, ResourceType
-from quorate_broker.core.wire.messages import share_group_describe
 from quorate_broker.features.consumer_lag import (
     group_findings,
     queue_findings,
@@ -24,21 +23,18 @@ from quorate_broker.features.consumer_lag import (
 from quorate_broker.features.consumer_lag.metrics import JOB_STATES
 from quorate_broker.features.dashboard.questions import Position
 from quorate_broker.features.dashboard.survey import total
-from quorate_broker.features.dashboard.user import User, check
+from quorate_broker.features.dashboard.user import User
 from quorate_broker.features.dashboard.views import gaps
 from quorate_broker.features.dashboard.views.health import finding
 from quorate_broker.features.dashboard.views.listing import Json, Listing
 from quorate_broker.features.dashboard.views.topics import describe_head
 from quorate_broker.interfaces.admin.view import GroupExplanation
 from quorate_broker.shared.config.group_configs import DEAD_LETTER_TOPIC
-from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import paced
-from quorate_broker.shared.text import counted
 
 TIMES_PER_GROUP = 3
 """The list of groups estimates a group's lag in seconds from this many partitions. It samples the
 lagging partitions that have gone longest without progress."""
-MAX_TIMES = 100
 MAX_MEMBERS = 500
 STUCK = "stuck"
 LEVELS = {
@@ -150,12 +146,7 @@ def dead_letter_topic(user: User, name: str) -> str:
 async def read(user: User, name: str) -> Json:
     """Return a group of any kind, with its members, partitions and findings."""
     user.require(Operation.DESCRIBE, ResourceType.GROUP, name)
-    try:
-        found = await user.survey.backend.features.consumer_lag.explain_group(name)
-    except KafkaError as error:
-        if error.code is not ErrorCode.INVALID_REQUEST:  # an older coordinator of a share group
-            raise
-        return await _read_share_group(user, name)
+    found = await user.survey.backend.features.consumer_lag.explain_group(name)
     if (letters := dead_letter_topic(user, name)) and not user.sees_topic(letters):
         found = _hide_letter_topic(found)
     return _shape(hide_topics(found, functools.cache(user.sees_topic)))
@@ -259,50 +250,4 @@ def _member(member_id: str, client_id: str, host: str, partitions: int) -> Json:
         "client_id": client_id,
         "host": host.removeprefix("/"),
         "partitions": partitions,
-    }
-
-
-async def _read_share_group(user: User, name: str) -> Json:
-    """Describe a share group whose coordinator is too old to count its jobs."""
-    request = share_group_describe.ShareGroupDescribeRequest(group_ids=[name])
-    response = share_group_describe.ShareGroupDescribeResponse
-    (group,) = (await user.send(request, response, user.coordinator(name))).groups
-    check(group.error_code, group.error_message)
-    contents = await user.survey.contents.get()
-    known = contents.groups[name].positions if name in contents.groups else []
-    lags = {one: one.lag(contents.logs) for one in known if user.sees_topic(one.topic)}
-    ages = await _find_ages(user, [one for one, lag in lags.items() if lag][:MAX_TIMES])
-    unread = total(lags.values())
-    message = (
-        f"Share group {name} is {group.group_state}, with {counted(len(group.members), 'member')}"
-    )
-    message += "." if unread is None else f" and {counted(unread, 'unacknowledged record')}."
-    is_abandoned = unread and not group.members
-    advice = "No consumer is running. Start one to process these records." if is_abandoned else ""
-    return {
-        "kind": "share",
-        "state": group.group_state,
-        "findings": [finding("warning" if is_abandoned else "note", message, advice)],
-        "members": [
-            _member(
-                member.member_id,
-                member.client_id,
-                member.client_host,
-                sum(len(topic.partitions) for topic in member.assignment.topic_partitions),
-            )
-            for member in group.members
-        ],
-        "partitions": [
-            {
-                "topic": position.topic,
-                "partition": position.partition,
-                "offset": position.offset,
-                "end": None
-                if lag is None
-                else contents.logs[position.topic][position.partition].end,
-                "lag": lag,
-                "lag_seconds": ages.get(position),
-            }
-            for position, lag in lags.items()
-        ],
     }
