@@ -44,7 +44,7 @@ def a_refill_ignores_the_sizes(patch: Patch) -> None:
     patch.setattr(Plan, "has_room", lambda *_, **__: True)
     patch.setattr(Intake, "_review", lambda *_: None)
     patch.setattr(
-        SpaceReclaimer, "_count_wanted_bytes", lambda self: max(1, self._disk_space.wanted_bytes)
+        SpaceReclaimer, "_count_wanted_bytes", lambda self: max(1, self.disk_space.wanted_bytes)
     )
 
 
