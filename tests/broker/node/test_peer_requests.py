@@ -15,7 +15,6 @@ from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.features.proxy.local import LocalPort
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.interfaces.net.peers.calls import Calls
-from quorate_broker.node import peer_requests
 from quorate_broker.runtime.coordinators import marker_requests, shared_requests
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes import virtual_time
@@ -131,9 +130,9 @@ def test_concurrent_transactions_share_a_request_and_keep_their_own_errors(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     asked = []
-    serve = peer_requests.PeerRequests.serve
+    serve = Calls.serve
 
-    def count(requests: peer_requests.PeerRequests, method: str, *more: Any) -> Any:
+    def count(requests: Calls, method: str, *more: Any) -> Any:
         asked.append(method)
         return serve(requests, method, *more)
 
@@ -143,7 +142,7 @@ def test_concurrent_transactions_share_a_request_and_keep_their_own_errors(
             requests = cluster.nodes[other].context.transactions.marker_requests
             (group,) = requests.group([("t", 0)])
             assert not await requests.write(group, TransactionMarker(0, 1, True, 3), 2)
-            monkeypatch.setattr(peer_requests.PeerRequests, "serve", count)
+            monkeypatch.setattr(Calls, "serve", count)
             markers = [TransactionMarker(number, 1, True, 2) for number in range(40)]
             fenced, *written = await asyncio.gather(
                 *(requests.write(group, it, 2) for it in markers)

@@ -46,11 +46,13 @@ from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconci
 from quorate_broker.runtime.membership.dns_readiness import DnsReadiness
 from quorate_broker.runtime.membership.flanking_nodes import FlankingNodes
 from quorate_broker.runtime.membership.gossip import GossipService
+from quorate_broker.runtime.membership.joining import Admissions
 from quorate_broker.runtime.membership.membership_reconciler import MembershipReconciler
 from quorate_broker.runtime.membership.peer_addresses import PeerAddresses
 from quorate_broker.runtime.membership.proxy_addresses import ProxyAddresses
 from quorate_broker.runtime.membership.reassignment_progress import ReassignmentProgress
 from quorate_broker.runtime.membership.refilling import Refill
+from quorate_broker.runtime.membership.registration import Registration
 from quorate_broker.runtime.metadata.controller import Controller, MetadataGroup
 from quorate_broker.runtime.replicas.fitness import Ranking
 from quorate_broker.runtime.replicas.hand_over import HandOver
@@ -201,6 +203,10 @@ class Broker:
             peers=peers,
             clock=clock,
             report=self._replicas.events.replicas_changed,
+        )
+        self._admissions = Admissions(controller, peers, parts.calls)
+        self.registration = Registration(
+            controller, parts.dynamic_config, peers.me.incarnation, self._view.version
         )
         self._peer_addresses = PeerAddresses(peers, resources.cluster_memory.known.seeds)
         ranking = Ranking(controller.image, leaders, peers.alive, self._dns.is_resolvable)

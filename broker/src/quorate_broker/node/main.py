@@ -42,7 +42,6 @@ from quorate_broker.interfaces.web import first_use
 from quorate_broker.node import level_gate, listeners
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.features import Features
-from quorate_broker.node.peer_requests import PeerRequests
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
@@ -285,12 +284,13 @@ class Node:
         rpc = settings.rpc_advertised
         self._peers = self._security.peers = self._environment.peers(me, self)
         self._calls = Calls(self._peers)
-        self._requests = PeerRequests(lambda: self.broker, self.features, self._calls)
-        self._requests.register(formation.METHOD, self._forming.serve)
+        self._calls.handle(formation.PROBE, lambda _: self._forming.state)
         self._memory = cluster_memory.ClusterMemory(known, self._peers)
         self._progress = ProgressKeeper(datadir, self._timer.inner)
         address = rpc.host, rpc.port
-        self._start_check = copies.StartCheck(datadir, self._peers, address, self._progress)
+        self._start_check = copies.StartCheck(
+            datadir, self._peers, address, self._progress, self._disks
+        )
         phase = self._forming.state.phase
         former = datadir.node.cluster_id or known.cluster_id
         if phase in (Phase.FORMED, Phase.COPIED):
@@ -346,7 +346,7 @@ class Node:
             was_copied = self._datadir.copied is not None
             was_formed = self._forming.state.phase is Phase.FORMED
             genesis = await self._forming.run(
-                self._peers, self.features.amend_genesis, self.features.formation_waits
+                self._peers, self._calls, self.features.amend_genesis, self.features.formation_waits
             )
             if was_copied:  # the broker has run under a temporary identity so far
                 self.restarts = True
@@ -360,11 +360,11 @@ class Node:
             known = self._memory.known
             gate = level_gate.LevelGate(parts.controller, self._peers, settings, known, is_new)
             self._start_work(member, gate, peering, stack, tasks)
-            await parts.controller.form(genesis, self._peers)
+            await parts.controller.form(genesis)
             ports = listeners.Listeners(stack, tasks, member) if self._environment.listens else None
             await gate.check_members()
             await self._authorization.follow(parts.controller)
-            pod = await registration.register(parts, self._view.version)
+            pod = await member.registration.register()
             await gate.raise_level()
             await self._record_start(parts)
             stack.callback(tasks.create_task(self._count_progress(parts)).cancel)
@@ -375,7 +375,7 @@ class Node:
                 return
             member.config_publisher.allow_restart()
             if settings.pod_info_dir:
-                following = registration.watch_pod_info(parts, self._view.version, pod)
+                following = member.registration.watch_pod_info(pod)
                 stack.callback(tasks.create_task(following, name="pod info").cancel)
             await self._wait_for_replicas_and_users(member)
             parts.replica_manager.scheduler.await_first_leaders()
@@ -388,7 +388,7 @@ class Node:
                 await self._stopping.wait()
             self._view.serving = False
             if not (self._disks.journal_lost or self._retired or self._start_check.demote):
-                async with self._start_check.recording_stop(parts):
+                async with self._start_check.recording_stop(parts.controller, self._random):
                     follow_ms = await member.hand_over(RESTARTS.hand_over_stall_ms)
                     await asyncio.sleep(follow_ms / 1000)
 
@@ -416,7 +416,9 @@ class Node:
     def _watch_files(self, member: Broker) -> Tasks:
         if not self._environment.watches_files:
             return {}
-        return {"file watch": FileWatch(member.parts, self._directory, self._appends).run()}
+        manager = member.parts.replica_manager
+        watch = FileWatch(manager, self._disks, self._clock, self._directory, self._appends)
+        return {"file watch": watch.run()}
 
     async def _open_admin(self, stack: contextlib.AsyncExitStack) -> None:
         settings = self._settings
@@ -472,7 +474,7 @@ class Node:
 
     async def _record_start(self, parts: BrokerComponents) -> None:
         """Returns only if the data directory may be used. Otherwise the broker restarts."""
-        if not await self._start_check.record(parts):
+        if not await self._start_check.record(parts.controller):
             self._stopping.set()
             await asyncio.Event().wait()
         self._view.conditions.clear(Trouble.IS_CLONE)
@@ -675,7 +677,7 @@ class Node:
             self._early.append((sender, group, message))
 
     async def on_request(self, sender: Peer, method: str, body: bytes, bulk: memoryview) -> bytes:
-        return await self._requests.serve(method, body, bulk)
+        return await self._calls.serve(method, body, bulk)
 
     def on_soft(self, sender: Peer, body: memoryview) -> None:
         if self.broker is not None:
@@ -713,7 +715,7 @@ class Node:
 
     def on_must_compare(self) -> None:
         if self.broker is not None:  # otherwise the next handshake asks again
-            self._start_check.compare_logs(self.broker.parts, self._disk)
+            self._start_check.compare_logs(self.broker.parts.controller, self._disk)
         if self._start_check.demote is not None:
             self._stopping.set()
 

@@ -103,7 +103,9 @@ class Ticker:
         parts = self.parts
         members = self.resources.cluster_memory.known.members
         conflicts.report(parts.peers.list_conflicts(), members, parts.conditions)
-        copies.report_unconfirmed(self.resources.datadir, parts)
+        copies.report_unconfirmed(
+            self.resources.datadir, parts.controller, parts.peers, parts.conditions
+        )
 
     def _count_client_bytes(self) -> int:
         kinds = self.context.memory_uses.divide(0)

@@ -7,7 +7,7 @@ broker has joined a cluster. Read next: `feature_ports`, for the calls in the ot
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Coroutine, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -33,9 +33,6 @@ if TYPE_CHECKING:
 
     from quorate_broker.interfaces.admin.http.openapi import Endpoint
 
-Answer = bytes | Awaitable[bytes]
-"""The body of a response to another broker. A handler that never waits returns it directly."""
-Requests = dict[str, Callable[[bytes], Answer]]
 Tasks = dict[str, Coroutine[None, None, None]]
 
 
@@ -92,10 +89,6 @@ class Feature:
 
     def tasks(self) -> Tasks:
         """Return the background tasks by name. They start after `join`."""
-        return {}
-
-    def requests(self) -> Requests:
-        """Return the handlers of other brokers' requests, by method name."""
         return {}
 
     def routes(self) -> list[Endpoint]:

@@ -24,8 +24,6 @@ from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.interfaces.admin import app as admin
 from quorate_broker.interfaces.admin.http import access
 from quorate_broker.interfaces.net.peers.calls import Calls
-from quorate_broker.node import peer_requests
-from quorate_broker.node.features import Features
 from quorate_broker.runtime.replicas import forwarded_appends
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.cases.rights import ALICE, NAME, allow, authorizer, deny
@@ -220,10 +218,9 @@ OWN_NAME = {
 @pytest.mark.virtual_time
 async def test_every_method_between_brokers_has_its_row() -> None:
     for_clients = {forwarded_appends.PRODUCE.name, "dashboard", "kafka-request", "proxy-consumer"}
-    of_features = {method for one in Features(None, 0) for method in one.requests()}
     async with cluster_with_topic(1) as cluster:
         served = {method.name for method in cluster.nodes[1].parts.calls.methods}
-    assert OWN_NAME | for_clients == served | set(peer_requests.HANDLERS) | of_features
+    assert OWN_NAME | for_clients == served
 
 
 def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:

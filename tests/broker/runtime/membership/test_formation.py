@@ -15,6 +15,8 @@ from quorate_broker.cli.dev.plan import FORMS_AT_ONCE
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import OsDisk
 from quorate_broker.core.metadata.membership.genesis import Genesis, Phase
+from quorate_broker.core.raft.messages import Peer
+from quorate_broker.interfaces.net.peers.calls import Calls
 from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
 from quorate_broker.runtime.membership import formation
 from quorate_broker.runtime.membership.formation import Formation
@@ -69,7 +71,14 @@ class Lines:
         for node_id in list(self.nodes):
             self.stop(node_id)
 
-    async def request(self, node_id: int, method: str, body: bytes, timeout_ms: int) -> bytes:
+    @property
+    def me(self) -> Peer:
+        """All nodes share this network, and none of them calls itself."""
+        return Peer(-1, "")
+
+    async def request(
+        self, node_id: int, method: str, body: bytes, bulk: object, timeout_ms: int
+    ) -> bytes:
         self.asked += 1
         await asyncio.sleep(0)
         if node_id in self.cut or node_id not in self.nodes:
@@ -80,7 +89,9 @@ class Lines:
 
     async def form(self, *node_ids: int) -> list[Genesis]:
         async with asyncio.timeout(5):
-            ways = (self.nodes[i].run(cast(Peers, self)) for i in node_ids)
+            ways = (
+                self.nodes[i].run(cast(Peers, self), Calls(cast(Peers, self))) for i in node_ids
+            )
             return list(await asyncio.gather(*ways))
 
     async def waits(self, *node_ids: int) -> None:

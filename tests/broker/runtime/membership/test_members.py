@@ -95,18 +95,12 @@ class Node:
         self.peer_updates: list[tuple[Any, ...]] = []
         self.now_ms = 0
         self.calls = Calls(cast(Any, self))
+        joining.Admissions(cast(Any, self), cast(Any, self), self.calls)
         self.do(commands.FormCluster("c", THREE))
 
     @property
     def image(self) -> Image:
         return self.machine.image
-
-    @property
-    def parts(self) -> Any:
-        parts = dataclasses.make_dataclass(
-            "BrokerComponents", ("controller", "peers", "replica_manager", "leaders", "clock")
-        )
-        return parts(self, self, self, self.leaders, self)
 
     def do(self, command: commands.AnyCommand) -> Any:
         outcome = self.machine.handle(1, command, 0)
@@ -117,7 +111,7 @@ class Node:
             raise KafkaError(ErrorCode(reply.code), reply.message)
         return reply
 
-    async def command(self, command: commands.AnyCommand, peers: object = None) -> Any:
+    async def command(self, command: commands.AnyCommand) -> Any:
         return self.do(command)
 
     # as peers
@@ -134,9 +128,6 @@ class Node:
         self.asked.append((node_id, method))
         if node_id not in self.others:
             raise PeerLost("it is not there")
-        other = self.others[node_id].parts
-        if method == joining.METHOD:
-            return await joining.serve(other, body)
         return await self.others[node_id].calls.serve(method, body, memoryview(b""))
 
     def set_address(self, node_id: int, host: str, port: int) -> None:
@@ -164,7 +155,9 @@ class Node:
 
 def join(node: Node, node_id: int, incarnation: str) -> commands.Admitted:
     asked = joining.JoinRequest(node_id, incarnation, "h", 1, records.FEATURE_LEVEL)
-    answer = asyncio.run(joining.serve(node.parts, msgspec.msgpack.encode(asked)))
+    answer = asyncio.run(
+        node.calls.serve(joining.JOIN.name, msgspec.msgpack.encode(asked), memoryview(b""))
+    )
     return msgspec.msgpack.decode(answer, type=commands.Admitted)
 
 
@@ -199,7 +192,7 @@ def test_any_broker_forwards_a_join_request_once_to_the_cluster_leader() -> None
     other.me = Peer(2, "disk-2")
     assert join(other, 4, "disk-4").cluster_id == "c"
     assert leader.image.member(4) == Member(4, "disk-4")
-    assert other.asked == [(1, joining.METHOD)]
+    assert other.asked == [(1, joining.JOIN.name)]
     leader.leads = False
     leader.others = {2: other}
     leader.leader_id = 2

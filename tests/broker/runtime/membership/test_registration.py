@@ -10,11 +10,14 @@ from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import running_node
 
 
-@pytest.mark.parametrize("step", ["_build_registration", "_is_registered"])
+@pytest.mark.parametrize(
+    ("owner", "step"),
+    [(registration.Registration, "_build_registration"), (registration, "_is_registered")],
+)
 def test_files_that_change_during_the_first_registration_are_registered(
-    tmp_path, monkeypatch, step
+    tmp_path, monkeypatch, owner, step
 ):
-    original = getattr(registration, step)
+    original = getattr(owner, step)
 
     def write_meanwhile(*arguments):
         if result := original(*arguments):
@@ -30,5 +33,5 @@ def test_files_that_change_during_the_first_registration_are_registered(
             await single.until(lambda: view.overview().members[0].rack == "zone-a")
             assert view.overview().members[0].advertised == (("out", "[2001:db8::7]:9094"),)
 
-    monkeypatch.setattr(registration, step, write_meanwhile)
+    monkeypatch.setattr(owner, step, write_meanwhile)
     virtual_time.run(scenario())

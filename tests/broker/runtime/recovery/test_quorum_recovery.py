@@ -183,7 +183,7 @@ class WaitingBroker:
     """It runs with an empty disk, and answers what such a broker does."""
 
     async def on_request(self, peer: Peer, method: str, body: bytes, bulk: memoryview) -> bytes:
-        if method != formation.METHOD:
+        if method != formation.PROBE.name:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
         return msgspec.msgpack.encode(SeedState(2, "new-disk", Phase.EMPTY, None, (1, 2, 3)))
 

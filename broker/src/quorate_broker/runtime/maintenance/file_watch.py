@@ -27,8 +27,10 @@ from quorate_broker.core.log.log import Log
 from quorate_broker.core.log.segments.layout import Segment
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica import CorruptReplica
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.runtime.replicas.replica_manager import ReplicaManager
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.runtime.storage.workers import WorkQueue
+from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.log_rate_limit import LogRateLimit
 
 log = logging.getLogger("quorate_broker.node.maintenance.file_watch")
@@ -66,9 +68,16 @@ class FileWatch:
     """`run` is the background task."""
 
     def __init__(
-        self, parts: BrokerComponents, directory: OwnDirectory, appends: AppendJournal
+        self,
+        replica_manager: ReplicaManager,
+        disks: Disks,
+        clock: Clock,
+        directory: OwnDirectory,
+        appends: AppendJournal,
     ) -> None:
-        self._parts = parts
+        self._replica_manager = replica_manager
+        self._disks = disks
+        self._clock = clock
         self._directory = directory
         self._appends = appends
         self._waiting: Iterator[Partition] = iter(())
@@ -80,12 +89,12 @@ class FileWatch:
             try:
                 await self._check()
             except OSError as error:
-                now_ms = self._parts.clock.monotonic_ms()
-                if not self._parts.disks.journal_lost and self._failures.take(now_ms, ""):
+                now_ms = self._clock.monotonic_ms()
+                if not self._disks.journal_lost and self._failures.take(now_ms, ""):
                     log.warning("The files of the data directory cannot be checked: %s", error)
 
     async def _check(self) -> None:
-        disks = self._parts.disks
+        disks = self._disks
         ends = self._take_ends()
         for end, size in await disks.call(lambda: self._find_short(ends), WorkQueue.READS):
             if end.is_current:
@@ -96,7 +105,7 @@ class FileWatch:
     def _take_ends(self) -> list[_End]:
         some = list(itertools.islice(self._waiting, LOGS_PER_CHECK))
         if not some:
-            self._waiting = iter(self._parts.replica_manager)
+            self._waiting = iter(self._replica_manager)
             some = list(itertools.islice(self._waiting, LOGS_PER_CHECK))
         return [end for partition in some if (end := _find_end(partition)) is not None]
 

@@ -24,6 +24,7 @@ import contextlib
 import functools
 import itertools
 import logging
+import random
 from collections.abc import AsyncIterator, Callable
 
 from msgspec.structs import replace
@@ -31,16 +32,17 @@ from msgspec.structs import replace
 from quorate_broker.core.log.datadir import DataDir, make_start_id
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.metadata import commands
-from quorate_broker.core.metadata.conditions import Condition, Trouble
+from quorate_broker.core.metadata.conditions import Condition, Conditions, Trouble
 from quorate_broker.core.metadata.membership.starts import History
 from quorate_broker.core.metadata.records import Member, Start
 from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.interfaces.net.peers.handshake import Introduction
 from quorate_broker.interfaces.net.peers.peers import Peers
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.membership import log_positions
 from quorate_broker.runtime.membership.progress_keeper import ProgressKeeper
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.runtime.replicas.group_names import METADATA_TOPIC
+from quorate_broker.runtime.storage.disks import Disks
 from quorate_broker.shared.clock import new_uuid
 from quorate_broker.shared.errors import KafkaError
 
@@ -93,26 +95,32 @@ def describe_rival(datadir: DataDir) -> str:
     )
 
 
-def report_unconfirmed(datadir: DataDir, parts: BrokerComponents) -> None:
+def report_unconfirmed(
+    datadir: DataDir, controller: Controller, peers: Peers, conditions: Conditions
+) -> None:
     """While a broker is down, a copy cannot help to elect a leader, but its original could."""
-    controller = parts.controller
-    peers = parts.peers
     absent: tuple[int, ...] = ()
     if datadir.trust is DirectoryTrust.UNVERIFIED and controller.leader_id < 0:
         others = {one.node_id for one in controller.members} - {peers.me.node_id}
         absent = tuple(sorted(itertools.filterfalse(peers.alive, others)))
     if absent:
-        parts.conditions.report(Condition(Trouble.COPY_UNCONFIRMED, brokers=absent))
+        conditions.report(Condition(Trouble.COPY_UNCONFIRMED, brokers=absent))
     else:
-        parts.conditions.clear(Trouble.COPY_UNCONFIRMED)
+        conditions.clear(Trouble.COPY_UNCONFIRMED)
 
 
 class StartCheck:
     """Compares the starts of the data directory with the start that the cluster knows."""
 
     def __init__(
-        self, datadir: DataDir, peers: Peers, address: tuple[str, int], progress: ProgressKeeper
+        self,
+        datadir: DataDir,
+        peers: Peers,
+        address: tuple[str, int],
+        progress: ProgressKeeper,
+        disks: Disks,
     ) -> None:
+        self._disks = disks
         self._progress = progress
         progress.on_change = self._introduce
         self._datadir = datadir
@@ -166,14 +174,14 @@ class StartCheck:
             log.warning(what, caller, self._datadir.node.node_id, self._datadir.path)
             self.demote = self._datadir.release_clone
 
-    def compare_logs(self, parts: BrokerComponents, disk: Disk) -> None:
+    def compare_logs(self, controller: Controller, disk: Disk) -> None:
         """Has the closed logs compared with the claim that they have rested (`log_positions`)."""
         datadir = self._datadir
         rest = datadir.progress.rest
         if self.demote is not None or not self.is_waiting or rest is None:
             return
         try:
-            topic_ids = {METADATA_TOPIC, *parts.controller.read_whole_log().topics_by_id}
+            topic_ids = {METADATA_TOPIC, *controller.read_whole_log().topics_by_id}
         except KafkaError:
             return  # the log has failed, and reports that itself
 
@@ -194,67 +202,67 @@ class StartCheck:
             self.demote = functools.partial(self._datadir.mark_outdated, self._missing_start)
         return self.demote is None
 
-    async def record(self, parts: BrokerComponents) -> bool:
+    async def record(self, controller: Controller) -> bool:
         """Record this start. Returns False if the directory is doubtful."""
-        self._is_established = await self._record(parts) and self.demote is None
+        self._is_established = await self._record(controller) and self.demote is None
         self._introduce()
         return self._is_established
 
-    async def _record(self, parts: BrokerComponents) -> bool:
-        controller = parts.controller
-        me = Member(parts.peers.me.node_id, parts.peers.me.incarnation)
+    async def _record(self, controller: Controller) -> bool:
+        me = Member(self._peers.me.node_id, self._peers.me.incarnation)
 
         def find_recorded() -> Start | None:
             return controller.image.starts.get(me, (None,))[-1]
 
         while True:
             await controller.changes.until(lambda: controller.caught_up)
-            if not await self._verify(parts, recorded := find_recorded()):
+            if not await self._verify(recorded := find_recorded()):
                 return False
             if not self._is_counted:
-                await self._add_start(parts, self._datadir.start_id)
+                await self._add_start(self._datadir.start_id)
                 self._is_counted = True
             if recorded == self.history.last:
-                await self._confirm_start(parts)
+                await self._confirm_start()
                 return True
             try:
-                await controller.command(commands.RecordStart(me, self.history.last), parts.peers)
+                await controller.command(commands.RecordStart(me, self.history.last))
             except KafkaError as error:
                 log.info("The cluster has not recorded this start, trying again: %s", error)
             await controller.changes.until(lambda: find_recorded() != recorded, RETRY_S)
 
     @contextlib.asynccontextmanager
-    async def recording_stop(self, parts: BrokerComponents) -> AsyncIterator[None]:
+    async def recording_stop(
+        self, controller: Controller, source: random.Random
+    ) -> AsyncIterator[None]:
         """Record a clean stop like a start, so that snapshots of the running broker are outdated.
         The broker stops even if the cluster does not record it."""
         async with asyncio.TaskGroup() as tasks:
-            recording = tasks.create_task(self._record_stop(parts))
+            recording = tasks.create_task(self._record_stop(controller, source))
             yield
             await asyncio.wait([recording], timeout=STOP_DELAY_S)
             recording.cancel()
 
-    async def _record_stop(self, parts: BrokerComponents) -> None:
-        controller = parts.controller
-        me = parts.peers.me
+    async def _record_stop(self, controller: Controller, source: random.Random) -> None:
+        me = self._peers.me
         if not controller.caught_up or self.demote is not None or len(controller.members) == 1:
             return
         with contextlib.suppress(KafkaError, OSError):
-            await self._add_start(parts, make_start_id(str(new_uuid(parts.random))))
+            await self._add_start(make_start_id(str(new_uuid(source))))
             member = Member(me.node_id, me.incarnation)
-            await controller.command(commands.RecordStart(member, self.history.last), parts.peers)
-            await self._confirm_start(parts)
+            await controller.command(commands.RecordStart(member, self.history.last))
+            await self._confirm_start()
 
-    async def _add_start(self, parts: BrokerComponents, start_id: str) -> None:
-        await parts.disks.call(lambda: self._datadir.add_start(start_id))
+    async def _add_start(self, start_id: str) -> None:
+        await self._disks.call(lambda: self._datadir.add_start(start_id))
         self._introduce()
 
-    async def _confirm_start(self, parts: BrokerComponents) -> None:
+    async def _confirm_start(self) -> None:
         start = self.history.last
         if start != self.history.recorded:
-            await parts.disks.call(lambda: self._datadir.confirm_start(start))
+            await self._disks.call(lambda: self._datadir.confirm_start(start))
             self._introduce()
 
-    async def _verify(self, parts: BrokerComponents, recorded: Start | None) -> bool:
+    async def _verify(self, recorded: Start | None) -> bool:
         if recorded is not None and not self.accepts(recorded):
             return False
         if self._datadir.trust is not DirectoryTrust.UNVERIFIED:
@@ -267,6 +275,6 @@ class StartCheck:
             )
             self.demote = self.demote or self._datadir.reject_copy
             return False
-        await parts.disks.call(self._datadir.confirm_copy)
+        await self._disks.call(self._datadir.confirm_copy)
         log.info("%s is up to date: the broker has not run since it was copied", self._datadir.path)
         return True

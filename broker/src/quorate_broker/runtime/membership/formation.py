@@ -21,7 +21,8 @@ from quorate_broker.core.metadata.membership import genesis as rules
 from quorate_broker.core.metadata.membership.genesis import Genesis, Phase, SeedState
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.trust import DirectoryTrust
-from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
 from quorate_broker.runtime.membership import copies, joining
 from quorate_broker.runtime.membership.memory import KnownCluster
 from quorate_broker.runtime.storage.disks import Disks
@@ -31,9 +32,9 @@ from quorate_broker.shared.errors import KafkaError
 
 log = logging.getLogger("quorate_broker.node.membership.formation")
 
-METHOD = "probe"
+PROBE = Method[None, SeedState]("probe", timeout_ms=1_000)
+"""Returns `Formation.state`. A broker serves it from its start, before it is a member."""
 ASK_INTERVAL_S = 0.1
-ASK_TIMEOUT_MS = 1_000
 WAITS_PER_LOG_LINE = 50
 
 AddPlan = Callable[[Genesis], Awaitable[Genesis | None]]
@@ -93,13 +94,10 @@ class Formation:
         found = self.genesis
         return found is not None and Member(node.node_id, node.incarnation) in found.voters
 
-    def serve(self, body: bytes) -> bytes:
-        """Answer another seed broker's request for `state`."""
-        return msgspec.msgpack.encode(self.state)
-
     async def run(
         self,
         peers: Peers,
+        calls: Calls,
         add_plan: AddPlan | None = None,
         report: Callable[[rules.Wait | None], None] = lambda wait: None,
     ) -> Genesis:
@@ -111,14 +109,14 @@ class Formation:
         listens_until = loop.time() + self._settings.cluster_formation_delay_ms / 1000
         while self.state.phase is not Phase.FORMED:
             self._is_listening = loop.time() < listens_until
-            step = self._choose(await self._request_answers(peers))
+            step = self._choose(await self._request_answers(peers, calls))
             report(step if isinstance(step, rules.Wait) else None)
             reason: str | None = None
             match step:
                 case rules.Wait():
                     reason = step.reason
                 case rules.RequestJoin():
-                    reason = await self._join(step, peers)
+                    reason = await self._join(step, calls)
                 case rules.Propose():
                     await self._propose(step, add_plan)
                 case _:
@@ -141,9 +139,9 @@ class Formation:
         state = msgspec.structs.replace(self.state, incarnation=own)
         return rules.next_step(state, answers, expected, self._known.members)
 
-    async def _join(self, step: rules.RequestJoin, peers: Peers) -> str | None:
+    async def _join(self, step: rules.RequestJoin, calls: Calls) -> str | None:
         """Ask to join the cluster. Returns None on success, or the reason for the failure."""
-        answer = await joining.request_admission(self._settings, self.state, step, peers)
+        answer = await joining.request_admission(self._settings, self.state, step, calls)
         if isinstance(answer, str):
             return answer
         log.info("Joining cluster %s", step.genesis.cluster_id)
@@ -151,10 +149,10 @@ class Formation:
         await self._save(dataclasses.replace(joined, phase=Phase.FORMED.value))
         return None
 
-    async def _request_answers(self, peers: Peers) -> list[SeedState]:
+    async def _request_answers(self, peers: Peers, calls: Calls) -> list[SeedState]:
         known = {*self._seeds, *self._known.members, *peers.list_callers()}
         others = sorted(known - {self._settings.node_id})
-        answers = await asyncio.gather(*(request_answer(peers, node_id) for node_id in others))
+        answers = await asyncio.gather(*(request_answer(calls, node_id) for node_id in others))
         return [answer for answer in answers if answer is not None]
 
     async def _save(self, node: NodeFile) -> None:
@@ -180,12 +178,11 @@ class Formation:
                 await self._save(dataclasses.replace(node, phase=Phase.FORMED.value))
 
 
-async def request_answer(peers: Peers, node_id: int) -> SeedState | None:
+async def request_answer(calls: Calls, node_id: int) -> SeedState | None:
     """Return the state of another broker's disk, or None if that broker does not answer."""
     try:
-        body = await peers.request(node_id, METHOD, b"", timeout_ms=ASK_TIMEOUT_MS)
-        return msgspec.msgpack.decode(body, type=SeedState)
-    except (PeerLost, TimeoutError, KafkaError):
+        return await calls.ask(node_id, PROBE, None)
+    except (NoResponse, KafkaError):
         return None
     except msgspec.MsgspecError as error:
         log.warning("Broker %d gave an unreadable answer, asking again: %s", node_id, error)

@@ -20,12 +20,12 @@ from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.membership import members, upgrade_window
 from quorate_broker.core.metadata.membership.genesis import RequestJoin, SeedState
 from quorate_broker.core.metadata.records import Member, known
-from quorate_broker.interfaces.net.peers.peers import PeerLost, Peers
-from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.interfaces.net.peers.calls import Calls, Method
+from quorate_broker.interfaces.net.peers.peers import NoResponse, Peers
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.shared import config
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
-METHOD = "join"
 TIMEOUT_MS = 12_000
 """The timeout of a join request. It must exceed the time that the receiving member may spend
 forwarding the request to the cluster leader."""
@@ -46,37 +46,37 @@ class JoinRequest(msgspec.Struct, frozen=True):
     forwarded: bool = False
 
 
+JOIN = Method[JoinRequest, commands.Admitted]("join", TIMEOUT_MS)
+
+
 async def request_admission(
-    settings: config.Settings, state: SeedState, step: RequestJoin, peers: Peers
+    settings: config.Settings, state: SeedState, step: RequestJoin, calls: Calls
 ) -> commands.Admitted | str:
     """Ask to join. Returns the cluster's answer, or the reason for the failure as log text."""
     rpc = settings.rpc_advertised
-    body = msgspec.msgpack.encode(
-        JoinRequest(
-            settings.node_id,
-            state.incarnation,
-            rpc.host,
-            rpc.port,
-            known(settings.feature_level_known),
-        )
+    request = JoinRequest(
+        settings.node_id,
+        state.incarnation,
+        rpc.host,
+        rpc.port,
+        known(settings.feature_level_known),
     )
     reason = ""
     for node_id in step.members:
         try:
-            if not await _has_serving_level(peers, node_id):
+            if not await _has_serving_level(calls, node_id):
                 return BELOW_SERVING_LEVEL
-            answer = await peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-        except (PeerLost, TimeoutError, KafkaError) as error:
+            admitted = await calls.ask(node_id, JOIN, request)
+        except (NoResponse, KafkaError) as error:
             reason = f"the join request to broker {node_id} failed: {error}"
             continue
-        admitted = msgspec.msgpack.decode(answer, type=commands.Admitted)
         if admitted.cluster_id == step.genesis.cluster_id:
             return admitted
         reason = f"broker {node_id} belongs to another cluster, {admitted.cluster_id}"
     return reason
 
 
-async def _has_serving_level(peers: Peers, node_id: int) -> bool:
+async def _has_serving_level(calls: Calls, node_id: int) -> bool:
     """Whether a member's cluster has reached the lowest level at which this broker serves.
 
     No request returns the level, so this function sends a join request that every cluster refuses.
@@ -84,7 +84,7 @@ async def _has_serving_level(peers: Peers, node_id: int) -> bool:
     """
     trial = JoinRequest(members.FIRST_ID - 1, "", "", 0, upgrade_window.LOWEST - 1)
     try:
-        await peers.request(node_id, METHOD, msgspec.msgpack.encode(trial), timeout_ms=TIMEOUT_MS)
+        await calls.ask(node_id, JOIN, trial)
     except KafkaError as error:
         if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.INVALID_REQUEST):
             raise
@@ -92,54 +92,62 @@ async def _has_serving_level(peers: Peers, node_id: int) -> bool:
     return False
 
 
-async def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    """Decide on a join request, or forward it to the cluster leader. A request is forwarded at
-    most once. Raises KafkaError."""
-    asked = msgspec.msgpack.decode(body, type=JoinRequest)
-    controller = parts.controller
-    if not controller.leads:
-        return await _forward(parts, asked)
-    _require_majority(parts)
-    command = commands.AdmitBroker(
-        asked.node_id,
-        asked.incarnation,
-        asked.rpc_host,
-        asked.rpc_port,
-        asked.feature_level,
-        replace=not _is_connected(parts, controller.image.member(asked.node_id)),
-    )
-    return msgspec.msgpack.encode(await controller.command(command, parts.peers))
+class Admissions:
+    """Serves the join requests that reach a member of the cluster."""
 
+    def __init__(self, controller: Controller, peers: Peers, calls: Calls) -> None:
+        self._controller = controller
+        self._peers = peers
+        self._calls = calls
+        calls.handle(JOIN, self._admit)
 
-def _require_majority(parts: BrokerComponents) -> None:
-    """A leader learns late that it has lost its majority. An admission that it appended meanwhile
-    would be committed when the missing disks return, and would retire these very disks."""
-    voters = parts.controller.partition.state.members.voters
-    present = sum(_is_connected(parts, Member(one.node_id, one.incarnation)) for one in voters)
-    if 2 * present <= len(voters):
-        raise KafkaError(
-            ErrorCode.NOT_CONTROLLER,
-            f"only {present} of the metadata's {len(voters)} voters are running with their disks",
+    async def _admit(self, asked: JoinRequest) -> commands.Admitted:
+        """Decide on a join request, or forward it to the cluster leader. A request is forwarded
+        at most once. Raises KafkaError."""
+        controller = self._controller
+        if not controller.leads:
+            return await self._forward(asked)
+        self._require_majority()
+        command = commands.AdmitBroker(
+            asked.node_id,
+            asked.incarnation,
+            asked.rpc_host,
+            asked.rpc_port,
+            asked.feature_level,
+            replace=not self._is_connected(controller.image.member(asked.node_id)),
         )
+        return await controller.command(command)
 
+    def _require_majority(self) -> None:
+        """A leader learns late that it has lost its majority. An admission that it appended
+        meanwhile would be committed when the missing disks return, and would retire these disks."""
+        voters = self._controller.partition.state.members.voters
+        present = sum(self._is_connected(Member(one.node_id, one.incarnation)) for one in voters)
+        if 2 * present <= len(voters):
+            raise KafkaError(
+                ErrorCode.NOT_CONTROLLER,
+                f"only {present} of the metadata's {len(voters)} voters are running with their "
+                "disks",
+            )
 
-async def _forward(parts: BrokerComponents, asked: JoinRequest) -> bytes:
-    leader = parts.controller.leader_id
-    if asked.forwarded or leader in (-1, parts.peers.me.node_id):
-        raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster has no leader for its metadata")
-    body = msgspec.msgpack.encode(msgspec.structs.replace(asked, forwarded=True))
-    try:
-        return await parts.peers.request(leader, METHOD, body, timeout_ms=TIMEOUT_MS)
-    except (PeerLost, TimeoutError) as error:
-        raise KafkaError(ErrorCode.NOT_CONTROLLER, str(error)) from error
+    async def _forward(self, asked: JoinRequest) -> commands.Admitted:
+        leader = self._controller.leader_id
+        if asked.forwarded or leader in (-1, self._peers.me.node_id):
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster has no leader for its metadata")
+        forwarded = msgspec.structs.replace(asked, forwarded=True)
+        try:
+            return await self._calls.ask(leader, JOIN, forwarded)
+        except NoResponse as error:
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, str(error)) from error
 
-
-def _is_connected(parts: BrokerComponents, member: Member | None) -> bool:
-    """Whether `member` is alive and still uses the data directory that the metadata lists for
-    it."""
-    if member is None:
-        return False
-    peers = parts.peers
-    if member.node_id == peers.me.node_id:
-        return member.incarnation == peers.me.incarnation
-    return peers.alive(member.node_id) and peers.incarnation(member.node_id) == member.incarnation
+    def _is_connected(self, member: Member | None) -> bool:
+        """Whether `member` is alive and still uses the data directory that the metadata lists
+        for it."""
+        if member is None:
+            return False
+        peers = self._peers
+        if member.node_id == peers.me.node_id:
+            return member.incarnation == peers.me.incarnation
+        return (
+            peers.alive(member.node_id) and peers.incarnation(member.node_id) == member.incarnation
+        )

@@ -12,8 +12,8 @@ import logging
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import BrokerRegistration
 from quorate_broker.core.metadata.membership import members
-from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.membership import pod_info
+from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.shared import config
 from quorate_broker.shared.errors import KafkaError
 
@@ -23,61 +23,74 @@ RETRY_S = 0.5
 POD_INFO_INTERVAL_S = 1.0
 
 
-async def register(parts: BrokerComponents, version: str) -> pod_info.PodInfo:
-    """Retry until the committed metadata holds this broker's registration, and the feature level
-    that the registration allows.
+class Registration:
+    """Registers this broker, whose data directory has this `incarnation`."""
 
-    Returns the pod's information that was registered. The files may have changed since.
-    """
-    controller = parts.controller
+    def __init__(
+        self,
+        controller: Controller,
+        dynamic_config: config.DynamicConfig,
+        incarnation: str,
+        version: str,
+    ) -> None:
+        self._controller = controller
+        self._dynamic_config = dynamic_config
+        self._incarnation = incarnation
+        self._version = version
 
-    def is_registered() -> bool:
-        known = controller.image.brokers.get(parts.settings.node_id)
-        mine = _build_registration(parts, version, pod, known)
-        image = controller.image
-        can_raise = mine.raises and members.common_level(image, image.brokers) > image.feature_level
-        is_known = known is not None and _is_registered(mine, known)
-        return controller.caught_up and is_known and not can_raise
+    async def register(self) -> pod_info.PodInfo:
+        """Retry until the committed metadata holds this broker's registration, and the feature
+        level that the registration allows.
 
-    while True:
-        pod = pod_info.read(parts.settings.pod_info_dir)
-        if is_registered():
-            return pod
-        known = controller.image.brokers.get(parts.settings.node_id)
-        try:
-            await controller.command(_build_registration(parts, version, pod, known), parts.peers)
-        except KafkaError as error:
-            log.info("Registration in the cluster failed, trying again: %s", error)
-        await controller.changes.until(is_registered, RETRY_S)
+        Returns the pod's information that was registered. The files may have changed since.
+        """
+        controller = self._controller
 
+        def is_registered() -> bool:
+            known = controller.image.brokers.get(self._dynamic_config.current.node_id)
+            mine = self._build_registration(pod, known)
+            image = controller.image
+            can_raise = (
+                mine.raises and members.common_level(image, image.brokers) > image.feature_level
+            )
+            is_known = known is not None and _is_registered(mine, known)
+            return controller.caught_up and is_known and not can_raise
 
-async def watch_pod_info(
-    parts: BrokerComponents, version: str, registered: pod_info.PodInfo
-) -> None:
-    """Register again whenever the pod's information differs from what was `registered`."""
-    while True:
-        if (now := pod_info.read(parts.settings.pod_info_dir)) != registered:
-            log.info("Registering with new pod information: %s", now)
-            registered = await register(parts, version)
-        await asyncio.sleep(POD_INFO_INTERVAL_S)
+        while True:
+            pod = pod_info.read(self._dynamic_config.current.pod_info_dir)
+            if is_registered():
+                return pod
+            known = controller.image.brokers.get(self._dynamic_config.current.node_id)
+            try:
+                await controller.command(self._build_registration(pod, known))
+            except KafkaError as error:
+                log.info("Registration in the cluster failed, trying again: %s", error)
+            await controller.changes.until(is_registered, RETRY_S)
 
+    async def watch_pod_info(self, registered: pod_info.PodInfo) -> None:
+        """Register again whenever the pod's information differs from what was `registered`."""
+        while True:
+            if (now := pod_info.read(self._dynamic_config.current.pod_info_dir)) != registered:
+                log.info("Registering with new pod information: %s", now)
+                registered = await self.register()
+            await asyncio.sleep(POD_INFO_INTERVAL_S)
 
-def _build_registration(
-    parts: BrokerComponents, version: str, pod: pod_info.PodInfo, known: BrokerRegistration | None
-) -> commands.RegisterBroker:
-    settings = parts.settings
-    rpc = settings.rpc_advertised
-    return commands.RegisterBroker(
-        settings.node_id,
-        parts.peers.me.incarnation,
-        rpc.host,
-        rpc.port,
-        pod_info.endpoints(settings, pod, known),
-        pod_info.rack(settings, pod, known),
-        version,
-        parts.controller.knows,
-        settings.feature_level_raise == "auto",
-    )
+    def _build_registration(
+        self, pod: pod_info.PodInfo, known: BrokerRegistration | None
+    ) -> commands.RegisterBroker:
+        settings = self._dynamic_config.current
+        rpc = settings.rpc_advertised
+        return commands.RegisterBroker(
+            settings.node_id,
+            self._incarnation,
+            rpc.host,
+            rpc.port,
+            pod_info.endpoints(settings, pod, known),
+            pod_info.rack(settings, pod, known),
+            self._version,
+            self._controller.knows,
+            settings.feature_level_raise == "auto",
+        )
 
 
 def _is_registered(mine: commands.RegisterBroker, known: BrokerRegistration) -> bool:

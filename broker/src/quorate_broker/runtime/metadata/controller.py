@@ -245,7 +245,7 @@ class Controller:
         committed = [start for _, start in ranges if start <= commit_index]
         return max(0, len(committed) - 1)
 
-    async def command(self, command: commands.Command[R], peers: object = None) -> R:
+    async def command(self, command: commands.Command[R]) -> R:
         """Run a command on the cluster leader. Raises KafkaError if the command fails or is
         refused."""
         # Between brokers, commands and replies are sent as union types. Each command class declares
@@ -317,7 +317,7 @@ class Controller:
             await metadata_propagation.await_brokers(self._peers, self._calls, brokers, offset)
         return reply
 
-    async def form(self, genesis: Genesis, peers: object = None) -> None:
+    async def form(self, genesis: Genesis) -> None:
         """Write the genesis (the record that forms the cluster), unless it exists. Retries until it
         succeeds."""
 
@@ -328,7 +328,7 @@ class Controller:
         report = functools.partial(log.info, "the cluster is not formed yet: %s")
         await waiting.retry(attempt, KafkaError, FORMATION_RETRY_S, report)
 
-    async def new_producer_id(self, peers: object = None) -> int:
+    async def new_producer_id(self) -> int:
         """Return the next producer id from this broker's block of ids. The cluster leader
         allocates a new block if needed."""
         async with self._producer_lock:
@@ -339,7 +339,7 @@ class Controller:
             self._producer_ids = self._producer_ids[1:]
             return first
 
-    async def catch_up(self, peers: object = None) -> None:
+    async def catch_up(self) -> None:
         """Wait until the image has everything that is committed now. Raises KafkaError.
 
         No command returns the leader's log end offset. As a substitute, this method writes a

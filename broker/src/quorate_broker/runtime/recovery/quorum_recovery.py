@@ -146,7 +146,7 @@ class QuorumRecovery:
         A peer that is still waiting can already appear as a member, because the survey also reads
         uncommitted metadata records.
         """
-        answer = await formation.request_answer(self.peers, peer.node_id)
+        answer = await formation.request_answer(self.calls, peer.node_id)
         return (
             answer is not None
             and answer.phase is Phase.EMPTY
