@@ -92,7 +92,7 @@ def test_a_deletion_frees_space_in_a_full_store() -> None:
 @pytest.mark.full
 @catches({mutations.a_name_is_checked_only_at_the_start: "has other records"})
 def test_a_false_404_lets_no_backup_replace_another() -> None:
-    make(mistakes.reused_name, wrong_answers=1)
+    make(mistakes.reused_name, wrong_answers=ALWAYS)
 
 
 @pytest.mark.full

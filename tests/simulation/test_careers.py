@@ -46,6 +46,8 @@ def test_many_careers_hold() -> None:
     CAREERS.check(range(MANY))
 
 
+MISSED_TOMBSTONES = {"writes_tombstone": False, "days_pass": True, "deletes_all_keys": True}
+"""The absent cluster has a key that is deleted, and whose tombstone is then removed."""
 PLAIN_FAILOVER = dict.fromkeys(
     (
         "standby_lags",
@@ -67,7 +69,7 @@ def fail_over(**prescribed: object) -> None:
 @pytest.mark.full
 @catches({mutations.tombstones_are_not_missed: "has deleted keys"})
 def test_a_former_primary_keeps_no_key_whose_tombstone_it_has_missed() -> None:
-    fail_over(days_pass=True)
+    fail_over(**MISSED_TOMBSTONES)
 
 
 @pytest.mark.full
@@ -108,19 +110,19 @@ def test_trimmed_records_stay_deleted_after_a_swap() -> None:
 @pytest.mark.full
 @catches({mutations.way_back_trusts_markers: "lacks the acknowledged values"})
 def test_the_way_back_keeps_the_records_of_a_late_writer() -> None:
-    run_script("move late_writer", days_pass=True)
+    run_script("move late_writer", writes_rare_key=True, days_pass=False)
 
 
 @pytest.mark.full
 @catches({mutations.raises_are_not_counted: "has deleted keys"})
 def test_a_standby_misses_no_tombstone_although_their_retention_has_changed() -> None:
-    run_script("absence", lowers_retention=True, days_pass=True)
+    run_script("absence", lowers_retention=True, **MISSED_TOMBSTONES)
 
 
 @pytest.mark.full
 @catches({mutations.demoted_topics_are_not_copied: "no advice makes"})
 def test_a_forced_swap_ends_with_a_complete_copy() -> None:
-    run_script("force_swap", days_pass=True)
+    run_script("force_swap", copies_again=True, **MISSED_TOMBSTONES)
 
 
 @pytest.mark.full

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate_broker.features.tiering.store import tree
-from quorate_testkit.broker.harnesses.lying_store import FALSE_404, SHORT_LISTING
+from quorate_testkit.broker.harnesses.lying_store import SHORT_LISTING
 from quorate_testkit.broker.simulation.administration import store_mutations as mutations
 from quorate_testkit.broker.simulation.administration import store_tasks as mistakes
 from quorate_testkit.broker.simulation.administration.administrator import Task
@@ -143,13 +143,19 @@ def test_a_recovery_from_a_stale_replica_keeps_the_later_uploads() -> None:
 @pytest.mark.full
 @catches({mutations.a_rebuild_trusts_one_listing: LOST})
 def test_a_rebuild_survives_a_short_listing() -> None:
-    make(mistakes.recovery_without_replicas, lie=SHORT_LISTING, truths=0, begin_empty=())
+    make(
+        mistakes.recovery_without_replicas,
+        hides_newest_object=False,
+        lie=SHORT_LISTING,
+        truths=0,
+        begin_empty=(),
+    )
 
 
 @pytest.mark.full
 @catches({mutations.a_rebuild_trusts_one_answer: "be rebuilt"})
 def test_a_rebuild_survives_a_false_404() -> None:
-    make(mistakes.recovery_without_replicas, lie=FALSE_404, truths=0, begin_empty=())
+    make(mistakes.recovery_without_replicas, hides_newest_object=True, lie="", begin_empty=())
 
 
 @pytest.mark.full

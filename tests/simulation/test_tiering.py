@@ -19,7 +19,7 @@ LOST = "lacks the needed object"
 def test_a_seed_with_tiered_topics_passes_and_replays_exactly() -> None:
     outcome = run_twice(TIERING, 2)
     assert outcome.error == ""
-    assert outcome.seen["read from the store"] > 0
+    assert outcome.seen["tiering enabled"] > 0
 
 
 def test_a_moved_replica_is_deleted_although_its_membership_has_a_later_index() -> None:
@@ -67,6 +67,7 @@ async def test_the_store_knows_the_fate_of_each_transaction(stage: TieringStage)
     await stage.wait_for_uploads()
     read = [one.value for one in await stage.site.read(TOPIC, committed=True)]
     assert b"aborted" not in read, "an aborted record is read"
+    assert stage.machine(1).node.broker.features.tiering.report().read_requests > 0
 
 
 @catches({mutations.the_log_is_read_before_the_listing: LOST})

@@ -279,8 +279,8 @@ async def _recover(admin: Administrator, uploaded: int) -> None:
                 lambda node: cast(Broker, node.broker).recovery.quorum.recover((), begin_empty)
             )
         except KafkaError as error:
-            if error.code is ErrorCode.INVALID_REQUEST and "not answer" not in str(error):
-                raise
+            is_final = error.code is ErrorCode.INVALID_REQUEST and "not answer" not in str(error)
+            must(not is_final, f"O: the recovery is refused: {error}")
         else:
             if not (found.is_needed or found.of(Recoverability.LOST)):
                 break
@@ -300,6 +300,8 @@ async def recovery_without_replicas(admin: Administrator) -> None:
     await site.halt()
     for node_id in replicas:
         site.servers[node_id].disk.flip(path, 70)
+    if admin.choices.chance("hides_newest_object", 0.2):
+        site.store.not_found[max(one for one in site.store.stored if one.endswith(".batches"))] = 1
     await site.resume()
     await _recover(admin, led.state.remote.next_offset)
 

@@ -16,7 +16,7 @@ from quorate_broker.features.backups.rules import formats
 from quorate_broker.features.backups.rules.cut import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorate_broker.features.backups.rules.restored_groups import RestoredGroups
 from quorate_testkit.broker.simulation.backups import probe
-from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.broker.simulation.checkers import ViolationError, must
 from quorate_testkit.broker.simulation.whole import members
 from quorate_testkit.broker.simulation.whole.clients import COMPACTED, TOPIC
 from quorate_testkit.broker.simulation.whole.history import History
@@ -147,5 +147,8 @@ class StoredBackup:
 
 def _read(objects: Mapping[str, bytes], extent: formats.Extent) -> bytes:
     data = objects[extent.key][extent.position : extent.position + extent.size]
-    formats.check_extent(extent, data)
+    try:
+        formats.check_extent(extent, data)
+    except formats.DamagedObjectError as error:
+        raise ViolationError(f"M: {error}") from error
     return data

@@ -21,6 +21,7 @@ from quorate_testkit.broker.simulation.careers.stage import (
     Output,
 )
 from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.broker.simulation.choices import Choices
 
 DELETE = "topics delete {topic} --yes"
 FORCE = "mirror resume {mirror} --topic {topic} --accept deleted-records --yes"
@@ -42,9 +43,15 @@ class Administrator:
     """Runs the commands of one career."""
 
     def __init__(
-        self, stage: CareerStage, ledger: Ledger, dice: random.Random, note: Callable[[str], None]
+        self,
+        stage: CareerStage,
+        ledger: Ledger,
+        dice: random.Random,
+        note: Callable[[str], None],
+        choices: Choices,
     ) -> None:
         self._stage, self._ledger, self._dice, self._note = stage, ledger, dice, note
+        self._choices = choices
         self._applications = Applications(ledger, dice)
         self.copied_again: set[str] = set()
         """The clusters that have lost one of their topics' histories."""
@@ -130,7 +137,10 @@ class Administrator:
     def _choose(self, row: Json) -> tuple[Json, str] | None:
         is_needed = row["name"] in self._ledger.topics or "state" in row
         options = read_advice(row) if is_needed else []
-        return (row, self._dice.choice(options)) if options else None
+        others = [one for one in options if one != DELETE]
+        if others and DELETE in options and self._choices.chance("copies_again", 1 / len(options)):
+            return row, DELETE
+        return (row, self._dice.choice(others or options)) if options else None
 
     def _carry_out(self, name: str, source: str, row: Json, line: str) -> None:
         ledger, topic = self._ledger, row["name"]

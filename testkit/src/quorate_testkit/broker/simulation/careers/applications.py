@@ -60,7 +60,7 @@ class Applications:
         records: dict[Partition, list[tuple[bytes, bytes | None]]] = {}
         for one in self._ledger.logs:
             for key in dice.sample(KEYS, dice.randint(1, 2)):
-                is_deletion = one == BALANCES and dice.random() < 0.3
+                is_deletion = one == BALANCES and self._choices.chance("writes_tombstone", 0.3)
                 value = None if is_deletion else self._new_value()
                 records.setdefault(one, []).append((key, value))
         await self._write_all(client, records)
@@ -117,8 +117,9 @@ class Applications:
         for one, own in records.items():
             self._ledger.logs[one] |= dict(enumerate(own, ends[one]))
 
-    async def delete_a_key(self, client: TopicClient) -> None:
-        for key in sorted(find_latest(self._ledger.logs[BALANCES]))[:1]:
+    async def delete_keys(self, client: TopicClient) -> None:
+        keys = sorted(find_latest(self._ledger.logs[BALANCES]))
+        for key in keys if self._choices.chance("deletes_all_keys", 0.2) else keys[:1]:
             await self.write(client, BALANCES, key, None)
 
     async def tick(self, client: TopicClient) -> None:

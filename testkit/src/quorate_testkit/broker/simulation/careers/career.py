@@ -63,7 +63,7 @@ class Career:
         self._stage, self._dice, self._note = stage, dice, note
         self.choices = Choices(dice, prescribed)
         self._applications = Applications(self.ledger, dice, self.choices)
-        self._admin = Administrator(stage, self.ledger, dice, note)
+        self._admin = Administrator(stage, self.ledger, dice, note, self.choices)
         self.home = KAFKA
         self._has_mirrors = has_mirrors
         """Whether east and west mirror each other before the career begins."""
@@ -219,7 +219,7 @@ class Career:
     def _pass_days(self) -> None:
         """Delete a key, and let the home forget that it did, with the markers of that time."""
         stage, apps, client = self._stage, self._applications, self._stage.client(self.home)
-        stage.wait(apps.delete_a_key(client))
+        stage.wait(apps.delete_keys(client))
         for _ in range(_MOST_DAYS):
             stage.skip(1.1 * stage.day_s)
             stage.wait(apps.tick(client))
@@ -385,6 +385,9 @@ class Career:
     def late_writer(self) -> None:
         self._stage.wait(self._applications.abort_without_records(self._stage.client(KAFKA)))
         self._may_go_back = False
+        if self.choices.chance("writes_rare_key", 0.5):  # compaction keeps that record for good
+            client = self._stage.client(self.home)
+            self._stage.wait(self._applications.write(client, BALANCES, b"rare", b"rare"))
         self._work()
         self.go_back()
 

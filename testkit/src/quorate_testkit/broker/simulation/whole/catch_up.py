@@ -7,8 +7,11 @@ producer state, and both must agree.
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import dataclasses
+from collections import Counter
+from collections.abc import Iterator
 from unittest import mock
 
 from quorate_broker.core.log import cache_budget
@@ -65,34 +68,41 @@ class CatchUpSimulation(WholeSimulation):
                 machine.loop.call_soon(_compact, broker)
 
     def run(self) -> Report:
-        append_run, truncate_after = ReplicatedLog.append_run, ReplicatedLog.truncate_after
-        truncated: set[ReplicatedLog] = set()
-
-        def truncate(log: ReplicatedLog, index: int) -> None:
-            truncated.add(log)
-            truncate_after(log, index)
-
-        def append(log: ReplicatedLog, run: Run) -> None:
-            # Reading a table applies the extension's summaries, which cannot be copied.
-            is_behind = log._derived.transactions.is_ahead_of(log.last_index)
-            expected, shift = copy.deepcopy(log._derived), log.last_index + 1 - run.base_offset
-            append_run(log, run)
-            if run.batches == 1:
-                return
-            for at, header in batch.headers(run.data):
-                data = run.data[at : at + header.size]
-                expected.record(header, data, header.base_offset, header.last_offset + shift)
-            ours, theirs = _describe(log._derived), _describe(expected)
-            must(ours == theirs, f"C: a range gives the producers {ours}, its batches {theirs}")
-            met = True, run.has_transactions, run.has_compacted, is_behind, log in truncated
-            self.seen.update(event for event, is_met in zip(EVENTS, met, strict=False) if is_met)
-
-        with (
-            mock.patch.object(cache_budget, "ENTRY_BYTES", 1 << 40),
-            mock.patch.object(ReplicatedLog, "append_run", append),
-            mock.patch.object(ReplicatedLog, "truncate_after", truncate),
-        ):
+        with comparing_ranges(self.seen):
             return super().run()
+
+
+@contextlib.contextmanager
+def comparing_ranges(seen: Counter[str]) -> Iterator[None]:
+    """Disables the caches, and compares the producers after a range with those of its batches."""
+    append_run, truncate_after = ReplicatedLog.append_run, ReplicatedLog.truncate_after
+    truncated: set[ReplicatedLog] = set()
+
+    def truncate(log: ReplicatedLog, index: int) -> None:
+        truncated.add(log)
+        truncate_after(log, index)
+
+    def append(log: ReplicatedLog, run: Run) -> None:
+        # Reading a table applies the extension's summaries, which cannot be copied.
+        is_behind = log._derived.transactions.is_ahead_of(log.last_index)
+        expected, shift = copy.deepcopy(log._derived), log.last_index + 1 - run.base_offset
+        append_run(log, run)
+        if run.batches == 1:
+            return
+        for at, header in batch.headers(run.data):
+            data = run.data[at : at + header.size]
+            expected.record(header, data, header.base_offset, header.last_offset + shift)
+        ours, theirs = _describe(log._derived), _describe(expected)
+        must(ours == theirs, f"C: a range gives the producers {ours}, its batches {theirs}")
+        met = True, run.has_transactions, run.has_compacted, is_behind, log in truncated
+        seen.update(event for event, is_met in zip(EVENTS, met, strict=False) if is_met)
+
+    with (
+        mock.patch.object(cache_budget, "ENTRY_BYTES", 1 << 40),
+        mock.patch.object(ReplicatedLog, "append_run", append),
+        mock.patch.object(ReplicatedLog, "truncate_after", truncate),
+    ):
+        yield
 
 
 def _compact(broker: Broker) -> None:

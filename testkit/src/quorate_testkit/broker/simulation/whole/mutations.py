@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+import msgspec
+
 from quorate_broker.core.log.recovery import distrust, recovery
+from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.transaction_table import TransactionTable
 from quorate_broker.core.raft import leading
 from quorate_broker.interfaces.kafka.fetch import offset_for_leader_epoch
@@ -53,3 +58,12 @@ def open_replicas_of_a_restored_topic_announce_no_leader(patch: Patch) -> None:
         broker._replicas.leaders.restore(groups)
 
     patch.setattr(Broker, "_restore_leaders", restore_silently)
+
+
+def the_producers_of_a_range_are_ignored(patch: Patch) -> None:
+    record_run = DerivedState.record_run
+
+    def ignore_producers(derived: DerivedState, run: Any, first_index: int) -> None:
+        record_run(derived, msgspec.structs.replace(run, notable=run.notable[:1]), first_index)
+
+    patch.setattr(DerivedState, "record_run", ignore_producers)
