@@ -603,3 +603,23 @@ def test_no_record_is_lost_or_repeated_when_the_leader_is_killed(quorate, secure
         finally:
             secured.cluster.start(leader)
             secured.cluster.wait_ready()
+
+
+def test_a_file_with_a_name_and_a_password_authenticates_over_tls(quorate, secured) -> None:
+    Path("login").write_text("admin:hunter2\n")
+    access = f"--admin {secured.admin} --cacert ca.crt --credentials login"
+    assert "User:admin" in quorate(f"whoami {access}")
+    quorate(f"topics create regretted --brokers {secured.brokers} {access}")
+    quorate("topics delete regretted --yes")
+    assert "not both" in quorate(f"whoami {access} --user ann", 1)
+
+    def run_on_node(line: str) -> subprocess.CompletedProcess[str]:
+        words = [PROGRAM.with_name("quorate-broker"), *f"{line} {access}".split()]
+        return subprocess.run(words, capture_output=True, text=True, check=False)
+
+    assert run_on_node("topics undelete regretted").stdout == "topic regretted is restored\n"
+    assert "Nothing to recover" in run_on_node("recover").stdout
+    Path("login").write_text("admin:wrong\n")
+    refused = run_on_node("topics deleted")
+    assert refused.returncode == 1
+    assert "check the credentials" in refused.stderr

@@ -15,7 +15,7 @@ _HEALTH_PATH = "/v1/cluster/health_overview"
 _IDENTITY_PATH = "/v1/security/identity"
 _TEMPORARY = (429, 502, 503, 504)
 _ADVICE = {
-    401: "; check the credentials (--user, --cert or --token-file)",
+    401: "; check the credentials (--user, --credentials, --cert or --token-file)",
     403: "; authenticate as a user who has that permission (`quorate acls create --on-cluster`)",
 }
 
