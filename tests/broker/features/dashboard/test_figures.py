@@ -100,7 +100,7 @@ class Brokers:
         self.requests += 1
         if (other := self.histories[node_id]) is None:
             raise TimeoutError
-        return history.REQUESTS.response.encode(await other.serve(body))
+        return history.REQUESTS.response.encode(other.serve(body))
 
     async def run_for(self, rounds: int) -> None:
         for _ in range(rounds):

@@ -44,7 +44,7 @@ class RecordSizes:
         await asyncio.gather(*(ask_one(*one) for one in by_leader.items()))
         return found
 
-    async def serve(self, queries: list[Query]) -> list[float]:
+    def serve(self, queries: list[Query]) -> list[float]:
         """Answer each query with the stored bytes per offset, or with 0 if they are not known."""
         if len(queries) > MAX_QUERIES:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"more than {MAX_QUERIES} queries")

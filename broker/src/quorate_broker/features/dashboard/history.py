@@ -62,7 +62,7 @@ class History:
         self.own = Rates()
         self.samples: deque[Sample] = deque(maxlen=MAX_SAMPLES)
 
-    async def serve(self, body: bytes) -> Rates | list[Sample]:
+    def serve(self, body: bytes) -> Rates | list[Sample]:
         """Answer another broker's `Recorder`."""
         if body == _SAMPLES:
             return list(self.samples)
