@@ -17,8 +17,6 @@ from quorate_testkit.broker.processes import Cluster, eventually
 pytestmark = [pytest.mark.process, pytest.mark.timeout(900)]
 
 PATIENCE_S = 240
-WITHOUT_RANGES = "0.4.0"
-"""The last release whose leaders send each batch as an entry of its own."""
 BATCHES = 200
 """The batches of one transaction in each partition. Together, they are larger than the cache."""
 OUTCOMES = (True, False, True)
@@ -71,8 +69,7 @@ def read(cluster: Cluster, partition: int, last: bytes) -> list[bytes]:
     [
         (None, True),
         (repository.PREVIOUS_RELEASE.version, False),
-        (WITHOUT_RANGES, False),
-        pytest.param(WITHOUT_RANGES, True, marks=pytest.mark.full),
+        pytest.param(repository.PREVIOUS_RELEASE.version, True, marks=pytest.mark.full),
     ],
 )
 def test_two_brokers_swap_their_partitions_during_a_transaction(

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import pathlib
-import signal
 from collections.abc import Callable
 
 import pytest
@@ -74,7 +73,7 @@ def test_a_new_cluster_gives_one_partition_also_after_a_restart(
         cluster.stop()
 
 
-def test_a_cluster_of_the_released_version_keeps_four_while_it_is_upgraded_and_afterwards(
+def test_a_cluster_of_the_released_version_keeps_four_after_its_upgrade(
     make_cluster: Callable[..., Cluster], tmp_path: pathlib.Path
 ) -> None:
     cluster = make_cluster()
@@ -84,15 +83,14 @@ def test_a_cluster_of_the_released_version_keeps_four_while_it_is_upgraded_and_a
         cluster.start()
         cluster.wait_ready()
         assert partitions_of_a_new_topic(cluster, "released") == 4
+        cluster.stop()
+        cluster.sources = {}
+        cluster.start()
+        cluster.wait_ready()
         for node_id in cluster.brokers:
-            cluster.signal(node_id, signal.SIGTERM)
-            assert cluster.wait_ended(node_id) == 0
-            del cluster.sources[node_id]
-            cluster.start(node_id)
-            cluster.wait_ready(node_id)
             topic = f"upgraded-{node_id}"
             assert partitions_of_a_new_topic(cluster, topic) == 4
-            for asked in cluster.brokers:  # of either version, with a leader of either
+            for asked in cluster.brokers:
                 assert append_to_policy(cluster, asked, topic) == 0
             eventually(
                 lambda topic=topic: policy(cluster, topic) == "delete,compact",

@@ -71,17 +71,14 @@ def transact_in_version_2(bootstrap: str, interrupt: Callable[[], None]) -> None
     assert int(printed.split()[-1]) >= ROUNDS, "each end raises the producer's epoch"
 
 
-@pytest.mark.parametrize("version", ["0.5.0", repository.PREVIOUS_RELEASE.version])
 @pytest.mark.parametrize("transact", [transact_in_version_1, transact_in_version_2])
 def test_transactions_commit_and_abort_across_versions(
     transact: Callable[[str, Callable[[], None]], None],
     make_cluster: Callable[..., Cluster],
     source_of: Callable[[repository.Release], pathlib.Path],
-    version: str,
 ) -> None:
-    """In version 0.5.0, transactions do not share the requests between brokers."""
     cluster = make_cluster()
-    cluster.sources = {1: source_of(repository.RELEASES[version])}
+    cluster.sources = {1: source_of(repository.PREVIOUS_RELEASE)}
     try:
         cluster.start()
         cluster.wait_ready()

@@ -1,5 +1,5 @@
-"""Released versions beside this one: what they stored opens whole, and their brokers are upgraded
-one by one under load, and taken back.
+"""Released versions beside this one. What any of them stored opens whole. Brokers of the previous
+release are upgraded one by one under load, and taken back.
 
 They are the real ones: their source, taken from the repository's history.
 """
@@ -37,7 +37,6 @@ FIRST = RELEASES["0.1.0"]
 BEFORE_NATIVE = (FIRST, RELEASES["0.3.0-dev.4"])
 """The releases without the native extension."""
 WITH_NATIVE = [release for release in RELEASES.values() if release not in BEFORE_NATIVE]
-WITHOUT_JOURNAL = RELEASES["0.3.0-dev.7"]
 TIMEOUT_S = 60
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "20000", "retention.ms": "-1"}
@@ -102,6 +101,10 @@ def activate(cluster: Cluster, feature: str) -> None:
         return httpx.put(url, json=body, timeout=TIMEOUT_S, trust_env=False).is_success
 
     eventually(is_accepted, f"the feature {feature}", TIMEOUT_S)
+
+
+def list_levels(cluster: Cluster) -> list[int]:
+    return [cluster.get(one, "/v1/features")["cluster_version"] for one in cluster.running]
 
 
 def kill_all(cluster: Cluster) -> None:
@@ -271,6 +274,7 @@ def test_what_a_released_version_stored_opens_whole(
         cluster.sources = {}
         cluster.start()
         cluster.wait_ready()
+        assert list_levels(cluster) == [FEATURE_LEVEL] * 3
         settle(cluster)
         assert seen(cluster) == before
         assert before["partitions"]["made-by-its-first-record"] == (4 if release == FIRST else 1)
@@ -281,23 +285,20 @@ def test_what_a_released_version_stored_opens_whole(
         cluster.stop()
 
 
-@pytest.fixture(params=[case(FIRST, is_long=True), *map(case, WITH_NATIVE)])
+@pytest.fixture
 def mixed(
-    request: pytest.FixtureRequest,
     make_cluster: Callable[..., Cluster],
     source_of: Callable[[Release], pathlib.Path],
 ) -> Iterator[tuple[Cluster, pathlib.Path]]:
-    """Three brokers of a released version, under way. They can go back for as long as
-    nobody asks for the feature level of a newer one. The previous release runs at its own
-    highest level, as the clusters of its users do."""
-    released = source_of(request.param)
+    """Three brokers of the previous release, at its highest level. The level is pinned, so they
+    can go back."""
+    released = source_of(PREVIOUS_RELEASE)
     cluster = make_cluster(settings=["feature.level.raise=asked"])
     cluster.sources = dict.fromkeys(cluster.brokers, released)
     try:
         cluster.start()
         cluster.wait_ready()
-        if request.param == PREVIOUS_RELEASE:
-            activate(cluster, feature_of(PREVIOUS_RELEASE.feature_level))
+        activate(cluster, feature_of(PREVIOUS_RELEASE.feature_level))
         yield cluster, released
     finally:
         cluster.stop()
@@ -351,34 +352,20 @@ def test_a_refused_rollback_leaves_every_disk_trusted(
         cluster.stop()
 
 
-@pytest.mark.parametrize("mixed", [case(WITHOUT_JOURNAL)], indirect=True)
-def test_killed_brokers_change_their_version_until_the_append_journal_is_enabled(
+def test_killed_brokers_change_their_version_with_records_in_the_append_journal(
     mixed: tuple[Cluster, pathlib.Path],
 ) -> None:
-    """The released version would ignore the journal, so it must refuse a directory that has one."""
     cluster, released = mixed
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     admin.create_topics([NewTopic("load", 1, 3)])["load"].result(TIMEOUT_S)
     with Load(cluster.bootstrap) as load:
         for sources in ({}, dict.fromkeys(cluster.brokers, released), {}):
             wait_for_native_writes(cluster)
+            eventually(lambda: len(list_journals(cluster)) == 3, "three journals", TIMEOUT_S)
             kill_all(cluster)
             cluster.sources = sources
             cluster.start()
             cluster.wait_ready()
-        settle(cluster)
-        assert list_journals(cluster) == []
-        activate(cluster, "append_journal")
-        eventually(lambda: len(list_journals(cluster)) == 3, "three journals", TIMEOUT_S)
-        wait_for_native_writes(cluster)
-        kill_all(cluster)
-        cluster.sources = {1: released}
-        cluster.start(1)
-        assert cluster.wait_ended(1) != 0
-        assert "format 2" in cluster.log(1).splitlines()[-1]
-        cluster.sources = {}
-        cluster.start()
-        cluster.wait_ready()
         load.wait_for_more()
     assert load.errors == []
     assert [int(one[2]) for one in read(cluster.bootstrap, "load")] == list(range(load.sent))

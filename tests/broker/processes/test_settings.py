@@ -8,7 +8,7 @@ import signal
 import threading
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import confluent_kafka
@@ -26,7 +26,6 @@ from quorate_testkit.broker.processes import Cluster, eventually
 pytestmark = pytest.mark.process
 
 TIMEOUT_S = 60
-OLDER = "feature.level.known=2"
 
 
 class Load:
@@ -106,10 +105,6 @@ def shared(cluster: Cluster) -> None:
         "settings in the metadata",
         TIMEOUT_S,
     )
-
-
-def level(cluster: Cluster, node_id: int = 1) -> int:
-    return int((cluster.get(node_id, "/v1/features") or {}).get("cluster_version", 0))
 
 
 def test_settings_change_under_load_on_every_broker_and_nobody_restarts(three: Cluster) -> None:
@@ -199,49 +194,3 @@ def test_a_setting_that_needs_a_restart_is_reported_and_applies_after_it(three: 
         TIMEOUT_S,
     )
     assert three.get(3, "/v1/broker/post_restart_probe") == {"load_reclaimed_pc": 100}
-
-
-def roll(cluster: Cluster, *settings: str) -> None:
-    """Restart one broker after the other, of that version."""
-    cluster.settings = settings
-    for node_id in cluster.brokers:
-        cluster.signal(node_id, signal.SIGTERM)
-        assert cluster.wait_ended(node_id) == 0
-        cluster.start(node_id)
-        cluster.wait_ready(node_id)
-        eventually(
-            lambda node_id=node_id: (
-                cluster.get(node_id, "/v1/cluster/health_overview").get("under_replicated_count")
-                == 0
-            ),
-            "whole again",
-            TIMEOUT_S,
-        )
-
-
-def test_brokers_are_upgraded_and_taken_back_under_load_and_upgraded_for_good(
-    make_cluster: Callable[..., Cluster],
-) -> None:
-    cluster = make_cluster(settings=(OLDER,))
-    try:
-        cluster.start()
-        cluster.wait_ready()
-        assert level(cluster) == 2
-        with load(cluster):
-            roll(cluster, "feature.level.raise=asked")
-            assert level(cluster) == 2, "held: the way back is open"
-            roll(cluster, OLDER)
-            roll(cluster, "feature.level.raise=asked")
-            assert put(cluster, 1, "/v1/cluster_config", {"upsert": {}})[0] == 400
-            path = "/v1/features/cluster_settings"
-            assert put(cluster, 1, path, {"state": "active"})[0] == 200
-            shared(cluster)
-            assert level(cluster, 3) == 3
-        cluster.signal(2, signal.SIGTERM)
-        cluster.wait_ended(2)
-        cluster.settings = (OLDER,)
-        cluster.start(2)
-        eventually(lambda: cluster.exit_code(2) == 1, "the older one refuses", TIMEOUT_S)
-        assert "the cluster is at feature level 3" in cluster.log(2)
-    finally:
-        cluster.stop()

@@ -1,4 +1,5 @@
-"""A job that waits for its retry outlives a rolling upgrade from version 0.5.0, and a rollback."""
+"""A job that waits for its retry outlives an upgrade from version 0.5.0, and a rollback to
+the previous release."""
 
 import asyncio
 import signal
@@ -12,16 +13,16 @@ from quorate_broker.interfaces.client.gateway import Partition
 from quorate_testkit.broker import repository
 from quorate_testkit.broker.clients.share_member import ShareMember
 from quorate_testkit.broker.clients.topic_client import TopicClient, open_gateway
-from quorate_testkit.broker.processes import eventually
+from quorate_testkit.broker.processes import eventually, feature_of
 
 pytestmark = [pytest.mark.process, pytest.mark.full, pytest.mark.timeout(900)]
 JOBS = Partition("jobs", 0)
 
 
 def test_waiting_jobs_outlive_an_upgrade_and_a_rollback(make_cluster, source_of):
-    released = source_of(repository.RELEASES["0.5.0"])
+    oldest, previous = map(source_of, (repository.RELEASES["0.5.0"], repository.PREVIOUS_RELEASE))
     cluster = make_cluster(settings=["feature.level.raise=asked", "offsets.topic.num.partitions=1"])
-    cluster.sources = dict.fromkeys(cluster.brokers, released)
+    cluster.sources = dict.fromkeys(cluster.brokers, oldest)
 
     def roll(source):
         for node_id in cluster.brokers:
@@ -35,7 +36,9 @@ def test_waiting_jobs_outlive_an_upgrade_and_a_rollback(make_cluster, source_of)
     def activate(feature):
         path, body = f"/v1/features/{feature}", {"state": "active"}
         eventually(
-            lambda: httpx.put(cluster.url(1) + path, json=body, timeout=60).is_success, feature
+            lambda: httpx.put(cluster.url(1) + path, json=body, timeout=60).is_success,
+            feature,
+            retried=(httpx.TransportError,),
         )
 
     def work(kind, *values, **settings):
@@ -64,15 +67,16 @@ def test_waiting_jobs_outlive_an_upgrade_and_a_rollback(make_cluster, source_of)
         cluster.wait_ready()
         activate("user_groups")
         assert work(Type.RELEASE, b"old", share_retry_backoff_ms=3_600_000) == {0: 1}
+        cluster.stop()
+        cluster.sources = {}
+        cluster.start()
+        activate(feature_of(repository.PREVIOUS_RELEASE.feature_level))
+        cluster.wait_ready()
+        assert work(Type.RELEASE, b"new") == {0: 2, 1: 1}, "the stored state has no waits"
+        roll(previous)
+        assert work(Type.RELEASE, b"old") == {2: 1}
         roll(None)
-        assert work(Type.RELEASE, b"new") == {1: 1}
-        roll(released)
-        assert work(Type.RELEASE, b"old") == {0: 2, 1: 2, 2: 1}, "that version ends the waits"
-        roll(None)
-        activate("share_schedules")
         assert work(Type.ACCEPT, b"done") == {3: 1}
-        roll(None)
-        assert work(Type.ACCEPT, b"done") == {4: 1}
         assert cluster.get(1, "/v1/groups/g")["jobs"]["waiting"] == 3
     finally:
         cluster.stop()

@@ -9,7 +9,6 @@ import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
-from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_testkit.broker import processes
 from quorate_testkit.broker.clients.producing import produce
 
@@ -87,9 +86,6 @@ def test_a_topic_comes_back_after_restarts_and_with_a_broker_that_was_down(
     three: processes.Cluster,
 ) -> None:
     admin = AdminClient({"bootstrap.servers": three.bootstrap})
-    processes.eventually(
-        lambda: three.get(1, "/v1/features")["cluster_version"] >= STORAGE_CARE, "the feature level"
-    )
     create(admin, **{"retention.ms": "123456789"})
     write(three, "old")
     commit(three, 10, 20)

@@ -120,8 +120,10 @@ its brokers support that level, so old and new brokers can run together during a
 feature level cannot be lowered**, and a broker that supports only a lower level can no longer run
 in the cluster.
 
-This version supports the levels {oldest} to {newest}. A new cluster starts at level {oldest} and,
-by default, moves to the highest supported level as soon as all brokers have registered.
+The highest level of this version is {newest}, and a new cluster starts at level {lowest}. A broker
+serves clients only at level {lowest} or above, which is the highest level of the previous release.
+It also opens the data and the backups of every lower level, and
+[raises the level](#data-of-a-lower-level) before it serves.
 
 ## What each level enables
 """
@@ -138,10 +140,28 @@ LEVEL_TASKS = """
 Pin the level [before an upgrade](../guides/roll-and-upgrade.md#upgrade-the-brokers) if you want to
 be able to roll back. [Admin API](admin-api.md#feature-levels) describes the two HTTP requests.
 
+## Data of a lower level
+After a [stop of all brokers](../guides/without-kubernetes.md#upgrade-from-an-older-version), the
+cluster raises too low a level by itself. Until then, the brokers run only their metadata and the
+Admin API, and the older version can still start on their data. Each broker logs what it waits for:
+
+| The broker finds | What it does | What you do |
+|---|---|---|
+| A running broker of an older version | It exits before it writes to its disk. \
+With an empty disk, it waits and does not join. | Stop all brokers first, or upgrade through the previous release. |
+| A member that has not started with this version | It waits. | Start that member. If it is lost, \
+send `PUT /v1/features/owed_markers`, and then replace or decommission it. |
+| `feature.level.raise=asked` | It waits, because a higher level would prevent a rollback. \
+| Send `PUT /v1/features/owed_markers`, or restart the brokers with `auto`. |
+| No majority of the metadata's voters | It waits. | Start more brokers. If their disks are lost, \
+run `quorate recover` with the version that wrote the data. |
+
+A cluster that is restored from a backup raises the level even if it is pinned.
+
 ## Kafka features
 Kafka's own features (KIP-584) are separate from the feature level. `kafka-features.sh` shows and
-changes their versions. When the cluster reaches the required feature level, a Kafka feature is
-enabled at its highest version. Version 0 disables a feature.
+changes their versions. A Kafka feature is enabled at its highest version by default.
+Version 0 disables a feature.
 """
 FEATURE_DESCRIPTIONS = {
     "membership_changes": "Brokers can join, leave and be replaced. Partitions can be reassigned,"
@@ -286,26 +306,19 @@ def _versions(first: int, last: int) -> str:
     return str(first) if first == last else f"{first} to {last}"
 
 
-def _required_level(feature: features.Feature) -> str:
-    first = str(feature.since or "any")
-    if feature.in_kafka_4_3 is None:
-        return first
-    return f"{first}; {records.KAFKA_4_4} for versions above {feature.in_kafka_4_3}"
-
-
 def levels() -> str:
     enabled = (
         (str(level), tables.code(name), FEATURE_DESCRIPTIONS[name])
         for name, level in records.FEATURES.items()
     )
     of_kafka = (
-        (tables.code(name), _versions(one.lowest, one.highest), _required_level(one))
+        (tables.code(name), _versions(one.lowest, one.highest))
         for name, one in features.FEATURES.items()
     )
     return tables.page(
         tables.title("Feature levels", "quorate_broker.core.metadata"),
-        LEVELS.format(oldest=records.OLDEST, newest=records.FEATURE_LEVEL),
+        LEVELS.format(lowest=records.LOWEST_SERVING_LEVEL, newest=records.FEATURE_LEVEL),
         tables.table(("level", "name in the Admin API", "description"), enabled),
         LEVEL_TASKS,
-        tables.table(("Kafka feature", "supported versions", "required feature level"), of_kafka),
+        tables.table(("Kafka feature", "supported versions"), of_kafka),
     )

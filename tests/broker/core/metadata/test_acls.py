@@ -93,11 +93,6 @@ def test_the_number_of_acls_and_of_filters_is_limited(leader: ClusterLeader) -> 
     assert "1000 filters" in str(leader.refusal(commands.DeleteAcls(filters)).message)
 
 
-def test_acls_wait_for_the_feature_level() -> None:
-    refused = form(records.FILLING).refusal(commands.CreateAcls((acl(),)))
-    assert refused.code == ErrorCode.UNSUPPORTED_VERSION
-
-
 def test_a_snapshot_has_the_acls(leader: ClusterLeader) -> None:
     create(leader, acl("b"), acl("a"))
     restored = Image.decode(leader.image.encode())

@@ -143,12 +143,6 @@ def test_the_number_of_entities_is_limited(leader: Leader, monkeypatch: pytest.M
     assert leader.alter(QuotaChange("b", put={PRODUCE: 2.0})) == [(0, "")]
 
 
-def test_no_quota_is_written_before_every_broker_knows_such_records() -> None:
-    leader = Leader(records.SECURITY - 1)
-    refusal = leader.refusal(commands.AlterClientQuotas((QuotaChange("ann", put={PRODUCE: 1.0}),)))
-    assert refusal.code == ErrorCode.UNSUPPORTED_VERSION
-
-
 def test_quotas_are_in_the_snapshot(leader: Leader) -> None:
     leader.alter(
         QuotaChange("ann", DEFAULT, put={PRODUCE: 1.0}),

@@ -99,13 +99,6 @@ def test_a_snapshot_keeps_them() -> None:
     assert restored.encode() == node.image.encode()
 
 
-def test_a_cluster_of_an_older_level_has_none() -> None:
-    node = StubNode()
-    node.image.feature_level = records.SECURITY - 1
-    refused = node.decide(commands.AlterCredentials((ANN,)))
-    assert (refused.code, len(node.image.credentials)) == (ErrorCode.UNSUPPORTED_VERSION, 0)
-
-
 def test_nothing_that_is_printed_has_a_key() -> None:
     command = commands.AlterCredentials((ANN,), b"the decoy key")
     shown = repr(command) + repr(ANN) + repr(VERIFIER) + repr(Credentials([ANN], b"decoy"))

@@ -21,7 +21,6 @@ NOW_MS = 1_000
 def leader() -> ClusterLeader:
     made = ClusterLeader()
     made.do(commands.FormCluster("c1", VOTERS))
-    apply(made, records.FeatureLevelRaised(records.STORAGE_CARE))
     return made
 
 
@@ -129,17 +128,6 @@ def test_the_coordinators_keep_their_partitions(leader: ClusterLeader, name: str
     (result,) = leader.do(commands.CreatePartitions((commands.MorePartitions(name, 3),))).results
     assert result.code == ErrorCode.POLICY_VIOLATION
     assert len(leader.image.topics[name].partitions) == 2
-
-
-def test_older_brokers_get_no_record_that_they_do_not_know() -> None:
-    leader = ClusterLeader()
-    leader.do(commands.FormCluster("c1", VOTERS))
-    topic_id = create(leader, "orders")
-    delete(leader, "orders")
-    assert leader.image.deleted_topics == {}
-    assert records.from_batch_record(leader.log[-1]) == records.TopicDeleted(topic_id)
-    refused = leader.refusal(commands.RestoreTopic(topic_id))
-    assert refused.code == ErrorCode.UNSUPPORTED_VERSION
 
 
 def test_a_purged_topic_cannot_be_restored(leader: ClusterLeader) -> None:

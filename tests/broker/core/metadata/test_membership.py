@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import random
-
 import msgspec
 import pytest
 from hypothesis import given, settings
@@ -16,10 +14,8 @@ from quorate_broker.core.metadata.membership import members
 from quorate_broker.core.metadata.membership.starts import History
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.replicas import placement, reassignment
-from quorate_broker.core.metadata.state_machine import ClusterStateMachine, Defaults
 from quorate_broker.core.metadata.topics import topics
 from quorate_broker.core.wire import batch
-from quorate_broker.shared.clock import new_uuid
 from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 from quorate_testkit.broker.harnesses.planner_world import plan_resizing
@@ -70,12 +66,14 @@ def leader() -> Leader:
 
 
 def join(
-    node_id: int, incarnation: str, replace: bool = False, level: int = 2
+    node_id: int, incarnation: str, replace: bool = False, level: int = records.FEATURE_LEVEL
 ) -> commands.AnyCommand:
     return commands.AdmitBroker(node_id, incarnation, f"b{node_id}", 33145, level, replace)
 
 
-def register(member: Member, level: int = 2, rack: str | None = None) -> commands.AnyCommand:
+def register(
+    member: Member, level: int = records.FEATURE_LEVEL, rack: str | None = None
+) -> commands.AnyCommand:
     return commands.RegisterBroker(
         member.node_id, member.incarnation, f"b{member.node_id}", 33145, (), rack, "1", level
     )
@@ -124,20 +122,6 @@ def test_a_replaced_disk_is_retired_for_ever_and_the_new_one_gets_its_replicas(
     assert code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     code = leader.refused(register(VOTERS[0]))
     assert code == ErrorCode.BROKER_ID_NOT_REGISTERED
-
-
-def test_an_incarnation_is_not_retired_while_partitions_need_it_for_a_majority(
-    leader: Leader,
-) -> None:
-    copy = msgspec.structs.replace(join(1, "copy", replace=True), has_copy=True)
-    leader.do(commands.CreateTopics((commands.NewTopic("two", 3, 2),)))
-    held = sum(VOTERS[0] in one.voters for one in leader.image.topics["two"].partitions)
-    assert held > 0
-    assert leader.do(copy) == commands.Admitted("c1", stranded=held)
-    assert leader.image.members == VOTERS
-    leader.do(commands.DeleteTopics(("two",)))
-    assert leader.do(copy) == commands.Admitted("c1")
-    assert Member(1, "copy") in leader.image.members
 
 
 def test_a_disk_lost_while_a_partition_moves_is_replaced_in_the_target(leader: Leader) -> None:
@@ -322,29 +306,6 @@ def test_a_topics_configuration_changes_key_by_key_or_as_a_whole(leader: Leader)
 # ---------------------------------------------------------------------------------------- levels
 
 
-def old_cluster() -> Leader:
-    """A cluster that an older version formed: its log knows nothing of feature level 2."""
-    made = Leader(topic=False)
-    made.machine = ClusterStateMachine(Defaults(3, 3), lambda: new_uuid(random.Random(1)))
-    record = records.to_batch_record(records.ClusterFormed("c1", VOTERS, 1))
-    made.log = [record]
-    made.machine.replay(HEADER, record, 0)
-    return made
-
-
-def test_nothing_of_a_new_level_is_written_before_every_member_knows_it() -> None:
-    leader = old_cluster()
-    for command in (join(4, "disk-4"), commands.DrainBroker(1, True)):
-        assert leader.refused(command) == ErrorCode.UNSUPPORTED_VERSION
-    leader.do(register(VOTERS[0]))
-    leader.do(register(VOTERS[1], level=1))
-    leader.do(register(VOTERS[2]))
-    assert leader.image.feature_level == 1
-    leader.do(register(VOTERS[1], level=2))
-    assert leader.image.feature_level == 2
-    assert leader.do(join(4, "disk-4")) == commands.Admitted("c1")
-
-
 def test_a_broker_of_an_older_version_does_not_join_a_newer_cluster(leader: Leader) -> None:
     assert leader.refused(join(4, "disk-4", level=1)) == ErrorCode.UNSUPPORTED_VERSION
 
@@ -463,7 +424,7 @@ def test_a_drain_prefers_another_rack_to_an_idle_broker() -> None:
 
 def test_only_a_later_start_of_a_member_is_recorded_and_survives_a_snapshot(leader: Leader) -> None:
     for member in VOTERS:
-        leader.do(register(member, records.RECORDED_STARTS))
+        leader.do(register(member))
     for start in (2, "b"), (2, "x"), (1, "a"):
         leader.do(commands.RecordStart(VOTERS[0], start))
     assert Image.decode(leader.image.encode()).starts == {VOTERS[0]: ((2, "b"),)}

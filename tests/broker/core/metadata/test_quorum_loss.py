@@ -75,7 +75,7 @@ def test_the_recovery_plan_of_a_group(
 
 def image(*replicas: Member) -> Image:
     made = Image()
-    made.apply(records.ClusterFormed("c", THREE, records.OLDEST))
+    made.apply(records.ClusterFormed("c", THREE, records.FEATURE_LEVEL))
     made.apply(records.TopicCreated(str(TOPIC), "t", (replicas,), {}, False))
     return made
 
@@ -143,7 +143,7 @@ def test_lost_disks_are_retired_and_their_replacements_get_the_same_replicas() -
 def test_a_cluster_of_the_first_released_version_can_be_recovered() -> None:
     """Its records are those that every version knows."""
     made = state_machine.ClusterStateMachine(state_machine.Defaults(1, 1), lambda: TOPIC)
-    made.image.apply(records.ClusterFormed("c", THREE, records.OLDEST))
+    made.image.apply(records.ClusterFormed("c", THREE, records.FEATURE_LEVEL))
     outcome = made.handle(1, commands.RetireLostDisks(THREE[1:]), 0)
     kinds = {type(records.from_batch_record(one)) for one in outcome.records}
     assert kinds == {records.BrokerReplaced}

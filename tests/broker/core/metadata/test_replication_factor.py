@@ -30,7 +30,9 @@ class Cluster(ClusterLeader):
         self.do(commands.FormCluster("c", tuple(records.Member(i, f"d{i}") for i in ALL)))
         for i in ALL:
             self.do(
-                commands.RegisterBroker(i, f"d{i}", "h", 1, (), str(i % 3), "1", records.FILLING)
+                commands.RegisterBroker(
+                    i, f"d{i}", "h", 1, (), str(i % 3), "1", records.FEATURE_LEVEL
+                )
             )
         self.do(commands.CreateTopics((commands.NewTopic(name, 12, factor, config=dict(config)),)))
 
@@ -122,7 +124,6 @@ def test_internal_topics_do_not_follow_the_default_factor(name):
 
 def start_large_change():
     world = World(3, [(1,)] * 20, balancer_mode="off")
-    world.leader.image.feature_level = records.PLANNED_RESIZING
     (moves,) = plan_factors(world.observe(), [("t", 3)])
     assert len(moves) == 8
     world.leader.do(commands.ReassignPartitions(tuple(moves)))

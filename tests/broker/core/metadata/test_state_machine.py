@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.records import Endpoint, Member
+from quorate_broker.core.metadata.records import FEATURE_LEVEL, Endpoint, Member
 from quorate_broker.core.metadata.replicas import placement
 from quorate_broker.core.metadata.state_machine import PRODUCER_ID_BLOCK, Defaults
 from quorate_broker.shared.clock import new_uuid
@@ -40,7 +40,8 @@ def leader() -> Leader:
 def register(node_id: int, incarnation: str | None = None, port: int = 9092) -> commands.AnyCommand:
     endpoint = Endpoint("kafka", f"b{node_id}", port)
     disk = incarnation or f"disk-{node_id}"
-    return commands.RegisterBroker(node_id, disk, f"b{node_id}", 33145, (endpoint,), None, "1", 2)
+    place = node_id, disk, f"b{node_id}", 33145, (endpoint,)
+    return commands.RegisterBroker(*place, None, "1", FEATURE_LEVEL)
 
 
 def create(name: str, partitions: int = -1, replicas: int = -1) -> commands.CreateTopics:
@@ -208,7 +209,7 @@ def test_a_topic_grows_behind_the_partitions_it_has(leader: Leader) -> None:
 def test_blocks_of_producer_ids_never_overlap(leader: Leader) -> None:
     blocks = [leader.do(commands.AllocateProducerIds()) for _ in range(3)]
     firsts = [block.first for block in blocks if isinstance(block, commands.ProducerIds)]
-    assert firsts == [0, PRODUCER_ID_BLOCK, 2 * PRODUCER_ID_BLOCK]
+    assert [one - firsts[0] for one in firsts] == [0, PRODUCER_ID_BLOCK, 2 * PRODUCER_ID_BLOCK]
 
 
 def test_a_replay_of_the_log_restores_the_same_state(leader: Leader) -> None:

@@ -14,10 +14,9 @@ ENABLED = {"remote.storage.enable": "true"}
 WITH_STORE = Settings(object_store_url="/store")
 
 
-def formed(settings: Settings = WITH_STORE, level: int = records.TIERED_STORAGE) -> ClusterLeader:
+def formed(settings: Settings = WITH_STORE) -> ClusterLeader:
     leader = ClusterLeader(Defaults(1, 1, settings))
     leader.do(commands.FormCluster("cluster", (records.Member(1, "a"),)))
-    leader.image.feature_level = level
     return leader
 
 
@@ -56,10 +55,9 @@ def test_settings_are_checked_together_only_for_tiered_topics(settings: str, exp
     assert expected in error_of(leader, commands.ConfigChange("t", ENABLED))
 
 
-def test_enabling_needs_a_store_the_feature_level_and_a_users_topic() -> None:
+def test_enabling_needs_a_store_and_a_users_topic() -> None:
     new = commands.NewTopic("t", config=ENABLED)
     assert "Set object.store.url" in error_of(formed(Settings()), new)
-    assert "feature level 9" in error_of(formed(level=8), new)
     assert "Internal" in error_of(formed(), commands.NewTopic("t", config=ENABLED, internal=True))
 
 

@@ -8,7 +8,6 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.security.acl_index import AclIndex
 from quorate_broker.core.security.acls import problem_of
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
-from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.cases.rights import ALICE, NAME, allow, deny
 from quorate_testkit.broker.fakes.stub_node import StubNode
 
@@ -43,14 +42,6 @@ def test_an_invalid_range_is_refused(host):
     assert host in problem_of(replace(allow(READ), host=host))
 
 
-def test_a_range_is_refused_while_older_brokers_would_ignore_it():
-    node, create = StubNode(), commands.CreateAcls((replace(deny(READ), host="10.0.0.0/8"),))
-    node.image.feature_level = records.KAFKA_4_4 - 1
-    assert node.decide(create).code == ErrorCode.UNSUPPORTED_VERSION
-    node.image.feature_level = records.KAFKA_4_4
-    assert node.decide(create) == commands.Done()
-
-
 @pytest.mark.parametrize("rule", [allow, deny])
 def test_a_range_from_before_the_upgrade_applies_only_once_it_is_created_again(rule):
     def applies():
@@ -64,7 +55,7 @@ def test_a_range_from_before_the_upgrade_applies_only_once_it_is_created_again(r
     node, old = StubNode(), (replace(rule(READ), host="10.0.0.0/8"),)
     node.image.feature_level = records.KAFKA_4_4 - 1
     node.image.apply(records.AclsCreated(old))
-    node.image.apply(records.FeatureLevelRaised(records.KAFKA_4_4))
+    node.image.apply(records.FeatureLevelRaised(records.FEATURE_LEVEL))
     assert applies() == [False, False]
     node.decide(commands.CreateAcls(old))
     assert applies() == [True, True]

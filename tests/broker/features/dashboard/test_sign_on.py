@@ -30,7 +30,6 @@ from quorate_broker.interfaces.web.authentication import NoCredentials
 from quorate_broker.runtime.security import http_sign_in, tokens
 from quorate_broker.shared import config
 from quorate_broker.shared.config.loading import complete
-from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.fakes.admin_view import client_of
 from quorate_testkit.broker.fakes.stub_node import StubNode
 from quorate_testkit.broker.signing_key import ISSUER, SigningKey
@@ -240,13 +239,6 @@ def test_a_restored_cluster_has_the_groups_of_the_backup_but_no_sessions():
     old, genesis = snapshot.decode(node.image.encode()), Genesis("new", node.image.members)
     restored = Image.decode(snapshot.encode(restored_metadata.derive(old, genesis, plan)))
     assert (restored.acls.groups_by_user, restored.sessions) == ({"ann": ("a",)}, {})
-
-
-def test_no_session_opens_while_older_brokers_could_not_read_it():
-    node = StubNode(**SETTINGS)
-    node.image.feature_level = records.DASHBOARD_SESSIONS - 1
-    with pytest.raises(KafkaError, match="needs level 13"):
-        asyncio.run(Sessions(node).open(ANN))
 
 
 def test_a_new_session_replaces_expired_ones_and_then_the_oldest(monkeypatch):

@@ -376,16 +376,3 @@ async def test_the_cache_of_schemas_keeps_to_its_size(native, monkeypatch) -> No
         assert 0 < site.feature.service.cache.size_bytes <= 5_000
         (check,) = site.feature.service._checks.values()
         assert 0 < len(check.known) < 5
-
-
-async def test_no_topic_asks_for_a_check_while_an_older_broker_could_lead() -> None:
-    level = f"feature.level.known={records.SCHEMA_VALIDATION - 1}"
-    async with InProcessCluster(1, level).serving() as cluster:
-        await cluster.create_topic("t", 1, confluent_value_schema_validation="false")
-        wanted = {"confluent.value.schema.validation": "true"}
-        for command in (
-            commands.CreateTopics((commands.NewTopic("u", 1, 1, config=wanted),)),
-            commands.ChangeTopicConfigs((commands.ConfigChange("t", wanted),)),
-        ):
-            with pytest.raises(KafkaError, match="requires feature level 16"):
-                await cluster.broker().context.controller(command)

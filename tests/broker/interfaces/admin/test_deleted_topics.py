@@ -16,7 +16,6 @@ from quorate_broker.cli import local_broker
 from quorate_broker.cli.connection import retrying
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import DeletedTopic
-from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_broker.interfaces.admin import app
 from quorate_broker.interfaces.web import admin_client
 from quorate_testkit.broker.fakes import virtual_time
@@ -31,7 +30,6 @@ PATH = "/v1/deleted_topics"
 async def test_a_topic_is_listed_restored_and_purged() -> None:
     async with running_node(SimDisk(random.Random(1))) as single:
         image = single.node.context.image
-        await single.until(lambda: image.feature_level >= STORAGE_CARE)
         topic, _ = await single.topic("orders", retention_ms="5")
         async with client_of(app.build(single.node._view)) as client:
             await single.node.context.controller(commands.DeleteTopics(("orders",)))

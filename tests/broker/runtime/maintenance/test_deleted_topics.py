@@ -12,7 +12,6 @@ import pytest
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.runtime.maintenance import deleted_topics
 from quorate_testkit.broker.fakes.simdisk import SimDisk
@@ -28,10 +27,6 @@ A, B, C = (uuid.UUID(int=number) for number in (1, 2, 3))
 async def running(*overrides: str) -> AsyncIterator[SingleNode]:
     async with running_node(SimDisk(random.Random(1)), *overrides) as single:
         yield single
-
-
-async def at_level(single: SingleNode) -> None:
-    await single.until(lambda: single.node.context.image.feature_level >= STORAGE_CARE)
 
 
 async def deleted(single: SingleNode, name: str, size: int = 10) -> Topic:

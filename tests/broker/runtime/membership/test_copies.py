@@ -1,10 +1,13 @@
 """Brokers that start from copies of their data directories, and from replaced ones."""
 
+from unittest import mock
+
 import pytest
 
 from quorate_broker.cli.commands import recovery_report
 from quorate_broker.core.log.datadir import MAX_START_IDS, DataDir
 from quorate_broker.interfaces.admin.brokers import recovery
+from quorate_broker.runtime.membership import copies
 from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.changing_disks import COMPACTED, on_disks, run
 
@@ -268,12 +271,18 @@ async def test_a_copy_is_enough_to_recover_after_all_disks_are_lost(site):
 
 
 @pytest.mark.parametrize(("count", "has_leader"), [(1, True), (3, False)])
-def test_a_copy_is_doubtful_if_the_cluster_records_no_starts(count, has_leader):
+def test_a_copy_is_doubtful_if_the_cluster_records_no_starts(count, has_leader, monkeypatch):
+    """Data below feature level 12 has no recorded starts."""
+    record = copies.StartCheck._record
+    monkeypatch.setattr(copies.StartCheck, "_record", mock.AsyncMock(return_value=True))
+    monkeypatch.setattr(copies.StartCheck, "_record_stop", mock.AsyncMock())
+
     async def test(site):
         await site.place(1)
         await write(site, b"a")
+        monkeypatch.setattr(copies.StartCheck, "_record", record)
         await site.exchange(1)
         await advance(10)
         assert (site.led.is_leader, site.values(1, b"k")) == (has_leader, [b"a"])
 
-    run(count, test, "feature.level.known=11")
+    run(count, test)

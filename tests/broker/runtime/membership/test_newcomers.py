@@ -11,7 +11,6 @@ import pytest
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.interfaces.kafka.cluster import brokers
-from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster
 
 pytestmark = pytest.mark.virtual_time
@@ -205,10 +204,3 @@ async def test_new_topics_stay_on_the_leaving_brokers_while_their_successors_are
         await cluster.do(commands.CreateTopics((commands.NewTopic("after", 2, 1),)))
         await cluster.leading("after")
         assert cluster.image().list_replica_sets() == {frozenset({1})}
-
-
-async def test_a_departure_needs_a_feature_level_that_all_brokers_know() -> None:
-    async with Moving(1, "feature.level.raise=asked").serving() as cluster:
-        with pytest.raises(KafkaError, match="upgrade all brokers"):
-            await cluster.announce(1)
-        assert cluster.nodes[1]._view.overview().departures is None

@@ -9,7 +9,7 @@ from typing import Any, cast
 import msgspec
 import pytest
 
-from quorate_broker.core.metadata import commands
+from quorate_broker.core.metadata import commands, producer_ids
 from quorate_broker.core.metadata.image import Image, Topic
 from quorate_broker.core.metadata.membership.genesis import Genesis
 from quorate_broker.core.metadata.records import Member
@@ -120,8 +120,9 @@ def test_a_deletion_whose_answer_was_lost_succeeds_and_one_of_nothing_fails() ->
 
 def test_a_block_of_producer_ids_whose_answer_was_lost_is_skipped() -> None:
     far = FarLeader(lost=1)
+    first = producer_ids.next_block(far.machine.image)
     reply = asked(commands.AllocateProducerIds(), far)
-    assert reply.first == reply.count
+    assert reply.first == first + reply.count
 
 
 def test_the_formation_waits_for_a_leader_without_a_time_limit(

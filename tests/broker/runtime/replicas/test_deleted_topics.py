@@ -9,7 +9,6 @@ import pytest
 
 from quorate_broker.core.groups import commands as groups
 from quorate_broker.core.metadata import commands
-from quorate_broker.core.metadata.records import STORAGE_CARE
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.core.wire import batch
 from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
@@ -97,7 +96,6 @@ async def test_a_transaction_that_the_deletion_interrupted_is_aborted_in_a_repli
 async def delete_and_restore(cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """Deletes and restores topic `t` while no broker gets to close a replica."""
     contexts = [node.context for node in cluster.nodes.values()]
-    await cluster.until(lambda: all(one.image.feature_level >= STORAGE_CARE for one in contexts))
     rested_ms = cluster.clock.monotonic_ms() + 2_000  # virtual time, for the reconcilers
     await cluster.until(lambda: cluster.clock.monotonic_ms() >= rested_ms)
     topic_id, before = contexts[0].image.topics["t"].id, cluster.replicas("t")

@@ -35,7 +35,7 @@ from quorate_broker.cli.kafka_image.translation import plan, properties
 from quorate_broker.cli.kafka_image.zookeeper.meeting import Meeting
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import OsDisk
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.security import verifiers
 from quorate_broker.core.security.listener_users import ListenerUsers
 from quorate_broker.core.security.principal import Client, Principal
@@ -147,13 +147,7 @@ class Startup:
         broker.context.authenticator.listener_users = listener_users
         controller = broker.parts.controller
         image = controller.image
-        await controller.changes.until(
-            lambda: (
-                controller.caught_up
-                and image.settings_version
-                and image.feature_level >= records.SECURITY
-            )
-        )
+        await controller.changes.until(lambda: controller.caught_up and image.settings_version)
         # A user is recorded before it is created, so that no kill leaves it behind for ever.
         await self._save(replace(self._applied, users=self._applied.users | self._wanted.users))
 

@@ -89,7 +89,7 @@ class GroupHistories:
         """The history header of each group's record, by the record's key."""
         self._groups: dict[str, GroupHistory] = {}
         self._unknown: frozenset[str] = frozenset()
-        """The groups that have no stored history, because an older broker version wrote them."""
+        """The groups whose stored records have no history."""
         self._polled_ms: dict[tuple[str, str], int] = {}
         """The last known poll time of each member's application, by group id and member id."""
         self.rebalances = rebalances

@@ -180,7 +180,7 @@ def _to_layout(checkpoint: Checkpoint, index_interval: int) -> Layout:
     layout.suspicion = checkpoint.suspicion or None
     layout.clean_to = checkpoint.clean_to
     layout.next_purge_ms = checkpoint.next_purge_ms or 0
-    # Older versions store no mark, and may have removed any tombstone in the compacted part.
+    # Without a stored mark, any tombstone in the compacted part may have been removed.
     layout.purge_mark = checkpoint.purge_mark or (checkpoint.clean_to, checkpoint.clean_to)
     layout.segments = [
         Segment(

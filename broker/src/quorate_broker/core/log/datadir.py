@@ -61,7 +61,7 @@ FORMAT = 1
 APPEND_JOURNAL_FORMAT = 2
 """The format version of a directory that may have an append journal.
 
-Older brokers refuse to open this format. They cannot replay the journal, so their logs would lack
+A program that cannot replay the journal must refuse this format, because the logs alone may lack
 acknowledged records.
 """
 _DAMAGED_JOURNAL = "damaged append journal"
@@ -559,7 +559,7 @@ def _read_copied_mark(disk: Disk, path: str) -> DirectoryTrust:
 
 
 def _read_progress(disk: Disk, path: str, node: NodeFile) -> Progress:
-    """Ignores a position from before the last recorded start, which older versions leave."""
+    """Reads the directory's progress, but ignores a position before the last recorded start."""
     found = progress.read(disk, path, node.incarnation)
     run = node.recorded_start[0] if node.recorded_start else 0
     if found.position is not None and run <= found.position.run <= node.starts:
@@ -570,7 +570,7 @@ def _read_progress(disk: Disk, path: str, node: NodeFile) -> Progress:
 
 
 def _restore_starts(node: NodeFile, kept: start_history.StartHistory | None) -> NodeFile:
-    """Returns node.json with the starts that an older version has erased from it. A file that
+    """Returns node.json with the starts that it lacks, but that starts.json has. A file that
     still has a recorded start or a seal is instead from a backup, which has overwritten the logs
     too."""
     if kept is None or kept.incarnation != node.incarnation or kept.starts <= node.starts:
@@ -717,8 +717,11 @@ def _list_logs(disk: Disk, path: str) -> list[str]:
 
 def _is_copy(disk: Disk, path: str, node: NodeFile) -> bool:
     """Whether the directory is a copy, for example because its files come from a backup."""
-    found = disk.file_identity(f"{path}/{NODE_FILE}")
-    return node.birthmark in _MARKS or "" != found != node.birthmark != ""
+    if node.birthmark in _MARKS:
+        return True
+    identity = disk.file_identity(f"{path}/{NODE_FILE}")
+    are_both_known = bool(identity and node.birthmark)  # some file systems report no identity
+    return are_both_known and identity != node.birthmark
 
 
 def _find_seal(disk: Disk, path: str) -> str:

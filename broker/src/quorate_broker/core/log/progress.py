@@ -30,6 +30,7 @@ NAME = "progress"
 STOPPED = 2**62
 """The count of a run that has ended with a clean stop. No state of that run is newer."""
 _HEAD = struct.Struct(">II")  # the length and the CRC-32C of the content
+_ORIGIN_SEPARATOR = "+"
 _EXACT_ORIGIN = re.compile(r"\+(\d{1,19})\.(\d{1,19})$")
 
 Report = tuple[tuple[int, str], int]
@@ -42,10 +43,15 @@ class Position(NamedTuple):
     seconds: int
 
 
-class Rest(msgspec.Struct, frozen=True):
-    """The claim that the logs have stopped moving; see `runtime.membership.log_positions`."""
+class IdleLogs(msgspec.Struct, frozen=True):
+    """A broker's stored claim that nothing has been appended to its logs since some moment.
+
+    The claim shows that the disk has no entries that the copies of other brokers' disks lack,
+    although this broker has run for longer. See `runtime.membership.log_positions`.
+    """
 
     digest: int
+    """A hash of the end positions of the replicated logs."""
     heard: dict[int, Report]
     """For other brokers, a count that they have reached after the logs had stopped."""
     is_confirmed: bool = False
@@ -64,23 +70,24 @@ class Progress(msgspec.Struct, frozen=True):
     """Whether the logs may lack what the broker had at `position`, and were marked for that."""
     heard: dict[int, Report] = {}
     """The last report of each other broker."""
-    rest: Rest | None = None
+    rest: IdleLogs | None = None
     has_rival: bool = False
     """Whether the logs were marked, because another process of the broker was still running."""
 
     def describe_origin(self) -> str:
         """Returns the end of the id of a start that continues from here."""
         if self.position is None or self.is_incomplete:
-            return "+?"
+            return f"{_ORIGIN_SEPARATOR}?"
         run, seconds = self.position
-        return "" if seconds == STOPPED else f"+{run}.{seconds}"
+        return "" if seconds == STOPPED else f"{_ORIGIN_SEPARATOR}{run}.{seconds}"
 
 
 _DECODER = msgspec.msgpack.Decoder(Progress)
 
 
 def follows_crash(start_id: str) -> bool:
-    return "+" in start_id
+    """Whether the run before this start had no clean stop. Only then does the id have an origin."""
+    return _ORIGIN_SEPARATOR in start_id
 
 
 def parse_origin(start_id: str) -> Position | None:

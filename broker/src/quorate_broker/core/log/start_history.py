@@ -1,8 +1,8 @@
-"""Keeps a second copy of a data directory's starts, in a file that no older version touches.
+"""Keeps a second copy of a data directory's starts, in the file starts.json.
 
-Versions up to 0.4.0 rewrite node.json without the starts, even if they then refuse to run. The
-directory would afterwards look like an old snapshot. Version 0.5.0 adds its starts only to
-node.json, so the file with more starts is the current one. The file also has the rest of what is
+A node.json without its starts would make the directory look like an old snapshot. Either of the two
+files may lack the latest starts, because a program that knows only node.json may have rewritten
+that file. The file with more starts is the current one. The file also has the rest of what is
 needed to rebuild a damaged node.json. Read next: `datadir`.
 """
 
@@ -29,7 +29,7 @@ class Owner(msgspec.Struct, frozen=True):
 
 
 class StartHistory(msgspec.Struct, frozen=True):
-    """These fields of `datadir.NodeFile`, and its `owner`, which older versions do not store."""
+    """These fields of `datadir.NodeFile`, and its `owner`, which the file may lack."""
 
     incarnation: str
     starts: int

@@ -533,7 +533,7 @@ class LogView:
                     return segment, end
             else:
                 return None
-            # An index from an older broker version may lack timestamps, so rebuild it once.
+            # A stored index may lack timestamps, so rebuild it once.
             yield from self._rebuild_index(segment)
             segment.has_no_time = segment.max_timestamp == NO_TIME
             offset = max(offset, segment.base_offset)

@@ -23,7 +23,13 @@ from quorate_broker.core.metadata.membership.registration import (
     to_record,
     to_registration,
 )
-from quorate_broker.core.metadata.mirrors import NO_RAISES, Mirror, Raises, State, TopicMirror
+from quorate_broker.core.metadata.mirrors import (
+    NO_RAISES,
+    Mirror,
+    RetentionIncreases,
+    State,
+    TopicMirror,
+)
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.replicas import partition_assignment
 from quorate_broker.core.metadata.replicas.partition_assignment import (
@@ -64,7 +70,7 @@ class Topic:
     mirror: TopicMirror | None = None
     pending_factor: int = 0
     """A requested replication factor for which some partitions have not begun to move, or 0."""
-    raises: Raises = NO_RAISES
+    raises: RetentionIncreases = NO_RAISES
     former_name: str = ""
     """The name that the topic had before it was last restored under another one."""
     recoveries: Mapping[int, records.Recovery] = dataclasses.field(default_factory=dict)

@@ -27,7 +27,7 @@ SHARE_KEY = "quorate.mirror.share"
 SELECTED_KEY = "quorate.mirror.selected"
 """A topic or group, which need not exist, returns the source id of each mirror that selects it."""
 RAISES_KEY = "quorate.mirror.raises"
-"""A topic returns its `Raises` under this name, beside the other settings that were asked for."""
+"""A topic returns its `RetentionIncreases` under this name, beside the other settings that were asked for."""
 TOMBSTONE_SETTING = "delete.retention.ms"
 _FOREVER = str((1 << 63) - 1)
 KEEP_ALL = {
@@ -348,23 +348,26 @@ class Peer(msgspec.Struct, frozen=True):
     """The ids of the source's topics whose copies were promoted, and then deleted."""
 
 
-class Raises(msgspec.Struct, frozen=True):
+class RetentionIncreases(msgspec.Struct, frozen=True):
     """How often a topic's `delete.retention.ms` was raised, and the lowest value that it had.
 
-    If the count has changed while a copy was away, tombstones may have lasted only for that time.
+    A mirror that was disconnected for longer than the source keeps tombstones may have missed some.
+    If the count has changed meanwhile, the mirror must assume the lowest value, not today's.
     """
 
     count: int = 0
     least_ms: int = -1
 
-    def after_change(self, old: str, new: str) -> Raises:
+    def after_change(self, old: str, new: str) -> RetentionIncreases:
         old_ms, new_ms = (int(text) if text.isdecimal() else 0 for text in (old, new))
         if new_ms <= old_ms:
             return self
-        return Raises(self.count + 1, min(old_ms, self.least_ms) if self.count else old_ms)
+        return RetentionIncreases(
+            self.count + 1, min(old_ms, self.least_ms) if self.count else old_ms
+        )
 
 
-NO_RAISES = Raises()
+NO_RAISES = RetentionIncreases()
 
 
 class Writer(msgspec.Struct, frozen=True):
@@ -383,7 +386,7 @@ class Writer(msgspec.Struct, frozen=True):
     is_diverged: bool = False
     """Whether the topic `copied_from` had lost some of the copied records."""
     raises: int = 0
-    """The `Raises.count` of the cluster's topic when the period began."""
+    """The `RetentionIncreases.count` of the cluster's topic when the period began."""
 
 
 History = tuple[Writer, ...]
@@ -408,8 +411,12 @@ class DrillEnd(enum.StrEnum):
     PROMOTE = "promote"
 
 
-class Beneath(msgspec.Struct, frozen=True):
-    """What a topic would be without its drill. Its group offsets are in `groups.drill_offsets`."""
+class StateWithoutDrill(msgspec.Struct, frozen=True):
+    """The settings and the history that a mirrored topic gets back when its drill ends.
+
+    A drill lets test applications write to the copy. The group offsets that the topic gets back are
+    in `groups.drill_offsets`.
+    """
 
     config: dict[str, str]
     history: History
@@ -454,7 +461,7 @@ class TopicMirror(msgspec.Struct, frozen=True):
     former_revision: str = ""
     """The `MirrorSpec.revision` that the topic's mirror had when it was last deleted."""
     history: History = ()
-    """Older brokers drop this field. `mirror_history.of` then derives it from the other fields."""
+    """If this field is missing, `mirror_history.of` derives it from the other fields."""
     demoted_ms: int = 0
     """When `demoted_ends` were stored."""
     diverged_at: tuple[int, ...] = ()
@@ -469,7 +476,7 @@ class TopicMirror(msgspec.Struct, frozen=True):
     """Whether a stopped copy was promoted by force. It then keeps the records that the source's
     routine trims have deleted."""
     known_raises: int = 0
-    """The `Raises.count` of the source's topic when the copy was last complete."""
+    """The `RetentionIncreases.count` of the source's topic when the copy was last complete."""
     is_handed_over: bool = False
     """Whether the source had a copy of the topic when it was reversed."""
     is_drill: bool = False
@@ -480,7 +487,7 @@ class TopicMirror(msgspec.Struct, frozen=True):
     """Whether such a topic is deleted and copied again, if it has records that the source lacks."""
     aborts_from: tuple[int, ...] = ()
     """For each partition of a demoted topic, the offset from which it has only abort markers."""
-    beneath: Beneath | None = None
+    beneath: StateWithoutDrill | None = None
     """From feature level 16 on, it is set until all that a drill has done is discarded."""
 
     @property

@@ -18,7 +18,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 5   ACLs, credentials and quotas
     level 6   transactions, and the consumer group protocol (KIP-848)
     level 7   deleted topics that can be restored, subscriptions to clients' metrics, share groups
-    level 8   brokers sync small writes in an append journal, which older versions cannot read
+    level 8   brokers sync small writes in an append journal
     level 9   tiered storage
     level 10  the object store has an identity and an owner; topics are restored from backups
     level 11  mirrors; the features of Kafka 4.4; each cluster has its own range of producer ids
@@ -43,125 +43,59 @@ FEATURE_LEVEL = 16
 LOWEST_SERVING_LEVEL = 16
 """The lowest level at which a broker serves, which is the highest level of the previous release."""
 PREVIOUS_RELEASE = "0.7"
+"""The minor version from which brokers are upgraded one by one."""
 OLDEST = 2
 """The lowest level of stored metadata that a broker can open."""
-MOVING = 2
-"""The first level at which members and replicas may change."""
+
+# These levels change what stored metadata means, so they matter when older data is opened.
 SETTINGS = 3
 """The first level at which the cluster's settings are in its metadata."""
-
-FILLING = 4
-"""The first level at which new brokers get a share of the existing replicas."""
-SECURITY = 5
-"""The first level at which ACLs, credentials and quotas are in the metadata."""
-KAFKA_API = 6
-"""The first level with transactions and the consumer group protocol (KIP-848).
-
-An older broker would ignore the data that these features write to partitions.
-"""
-STORAGE_CARE = 7
-"""The first level at which deleted topics can be restored."""
-SHARE_GROUPS = 7
-"""The first level with share groups, whose records older brokers ignore."""
-CLIENT_METRICS = 7
-"""The first level at which clients can be asked to push their metrics."""
-APPEND_JOURNAL = 8
-"""The first level at which brokers may sync small writes of all partitions in a shared journal."""
-TIERED_STORAGE = 9
-"""The first level with tiered topics, whose logs have entries that older brokers reject."""
 STORE_OWNER = 10
 """The first level at which the metadata records the identity and the owner of the object store."""
-TOPIC_RESTORE = 10
-"""The first level at which a topic can be created from a backup."""
-USER_MANAGERS = 10
-"""The first level at which the metadata records which tool manages a user."""
-SHARE_BATCHES = 10
-"""The first level at which brokers save the share state of several partitions in one request."""
 KAFKA_4_4 = 11
-"""The first level with dead letters of share groups, and with ACLs for address ranges."""
-MIRRORING = 11
-"""The first level at which topics can be mirrored from another cluster."""
+"""The first level at which the address range of a new ACL is in effect."""
 MIRRORED_DELETIONS = 12
-"""The first level at which mirrors follow deleted groups, and topics count their `Raises`."""
-HOSTED_MIRRORS = 13
-"""The first level at which mirrors sign in with tokens, and copy schemas over REST."""
-SHARE_RETRIES = 12
-"""The first level at which share groups delay retries, and deliver dead letters again."""
-RECORDED_STARTS = 12
-"""The first level at which the metadata records the starts of each broker."""
-NUMBERED_MARKERS = 12
-"""The first level at which the store's marker is renewed without overwriting an object."""
+"""The first level at which a topic counts how often its retention of tombstones was raised."""
 PLANNED_RESIZING = 12
-"""The first level at which all brokers know the balancer's goals `decommission` and `filling`, and
-at which the metadata stores a pending change of a replication factor."""
-USER_GROUPS = 13
-"""The first level at which users belong to groups, whose ACLs older brokers ignore."""
-DASHBOARD_SESSIONS = 13
-"""The first level at which the metadata stores who has signed in with OpenID Connect."""
-PURGED_ABORTS = 14
-"""The first level at which compaction removes abort markers. An older broker could still list such
-an abort in a Fetch response."""
-SHARED_REQUESTS = 14
-"""The first level at which concurrent transactions share their requests between brokers."""
-NEWER_SETTINGS = 14
-"""The first level with `delete.topic.enable`, `log.retention.minutes` and `log.roll.hours`. Older
-brokers ignore these settings, and could delete what they protect."""
-SHARE_SCHEDULES = 15
-"""The first level at which share groups store their waiting records outside the records in flight.
-An older broker would deliver all records after the first waiting one again."""
-MIRROR_REUSE = 15
-"""The first level at which a new copy takes its first records from the topic that it replaces."""
+"""The first level at which the metadata stores a pending change of a replication factor."""
 OWED_MARKERS = 16
-"""The first level at which a transaction can complete while it owes markers. An older coordinator
-would never write them."""
-WHOLE_COPIES = 16
-"""The first level at which mirrors copy group settings and the whole state of share groups, and
-keep the source's state beneath a drill."""
-SHARE_JOBS = 16
-"""The first level at which share groups limit their deliveries, have the back-off of KIP-1395, more
-attempts and longer locks, and store why a record waits."""
-SCHEMA_VALIDATION = 16
-"""The first level at which a topic can check records against schemas. An older leader would not."""
-PLANNED_DEPARTURES = 16
-"""The first level at which the removal of a broker can be announced."""
-RECORDED_RECOVERIES = 16
-"""The first level at which the metadata records recoveries, and one of two voters goes on alone."""
+"""The first level at which every complete snapshot of the metadata is marked as complete."""
 
 FEATURES = {
-    "membership_changes": MOVING,
+    "membership_changes": 2,
     "cluster_settings": SETTINGS,
-    "new_broker_rebalance": FILLING,
-    "security": SECURITY,
-    "kafka_api": KAFKA_API,
-    "storage_care": STORAGE_CARE,
-    "client_metrics": CLIENT_METRICS,
-    "share_groups": SHARE_GROUPS,
-    "append_journal": APPEND_JOURNAL,
-    "tiered_storage": TIERED_STORAGE,
+    "new_broker_rebalance": 4,
+    "security": 5,
+    "kafka_api": 6,
+    "storage_care": 7,
+    "client_metrics": 7,
+    "share_groups": 7,
+    "append_journal": 8,
+    "tiered_storage": 9,
     "store_owner": STORE_OWNER,
-    "topic_restore": TOPIC_RESTORE,
-    "user_managers": USER_MANAGERS,
-    "share_batches": SHARE_BATCHES,
-    "mirroring": MIRRORING,
+    "topic_restore": 10,
+    "user_managers": 10,
+    "share_batches": 10,
+    "mirroring": 11,
     "kafka_4_4": KAFKA_4_4,
-    "recorded_starts": RECORDED_STARTS,
-    "numbered_markers": NUMBERED_MARKERS,
+    "recorded_starts": 12,
+    "numbered_markers": 12,
     "planned_resizing": PLANNED_RESIZING,
     "mirrored_deletions": MIRRORED_DELETIONS,
-    "share_retries": SHARE_RETRIES,
-    "user_groups": USER_GROUPS,
-    "dashboard_sessions": DASHBOARD_SESSIONS,
-    "hosted_mirrors": HOSTED_MIRRORS,
-    "purged_aborts": PURGED_ABORTS,
-    "newer_settings": NEWER_SETTINGS,
-    "shared_requests": SHARED_REQUESTS,
-    "share_schedules": SHARE_SCHEDULES,
+    "share_retries": 12,
+    "user_groups": 13,
+    "dashboard_sessions": 13,
+    "hosted_mirrors": 13,
+    "purged_aborts": 14,
+    "newer_settings": 14,
+    "shared_requests": 14,
+    "share_schedules": 15,
     "owed_markers": OWED_MARKERS,
-    "whole_copies": WHOLE_COPIES,
-    "schema_validation": SCHEMA_VALIDATION,
-    "share_jobs": SHARE_JOBS,
-    "planned_departures": PLANNED_DEPARTURES,
-    "recorded_recoveries": RECORDED_RECOVERIES,
+    "whole_copies": 16,
+    "schema_validation": 16,
+    "share_jobs": 16,
+    "planned_departures": 16,
+    "recorded_recoveries": 16,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
@@ -187,7 +121,7 @@ class Member(msgspec.Struct, frozen=True, array_like=True, order=True):
     def is_given_up(self) -> bool:
         """Whether this member is a placeholder for a disk that quorum recovery declared lost.
 
-        No real disk has a placeholder's incarnation, so all broker versions treat the member as a
+        No real disk has a placeholder's incarnation, so the other brokers treat the member as a
         broker that is down.
         """
         return self.incarnation.startswith(LOST_DISK_PREFIX)
@@ -260,7 +194,7 @@ class TopicSource(msgspec.Struct, frozen=True, kw_only=True):
     total_bytes: int
     request_id: str
     topic_name: str = ""
-    """The topic's name in the backup. Version 0.6 did not store it."""
+    """The topic's name in the backup, if it is stored."""
 
 
 class TopicCreated(msgspec.Struct, frozen=True, tag="topic-created"):
@@ -349,10 +283,8 @@ class BrokerRemoved(msgspec.Struct, frozen=True, tag="broker-removed"):
 class BrokerDraining(msgspec.Struct, frozen=True, tag="broker-draining"):
     """A broker is being decommissioned (`draining`), or was recommissioned.
 
-    `maintenance` turns maintenance mode on or off; None leaves it unchanged. Maintenance mode is a
-    field instead of a separate record type, so that downgrades stay possible: older brokers ignore
-    an unknown field but reject an unknown record type. A record that changes `maintenance` repeats
-    the current value of `draining`.
+    `maintenance` turns maintenance mode on or off; None leaves it unchanged. A record that changes
+    `maintenance` repeats the current value of `draining`.
     """
 
     node_id: int
@@ -473,8 +405,7 @@ class CredentialSet(msgspec.Struct, frozen=True, tag="credential-set"):
     """The key from which fake credentials for unknown users are derived. Only a cluster's first
     credential record contains it."""
     is_paired: bool = False
-    """Whether the user's credential for the other mechanism was derived from the same password.
-    Older broker versions ignore this field."""
+    """Whether the user's credential for the other mechanism was derived from the same password."""
 
     def __repr__(self) -> str:
         return f"CredentialSet({self.user!r}, {self.mechanism})"
@@ -485,8 +416,6 @@ class CredentialDeleted(msgspec.Struct, frozen=True, tag="credential-deleted"):
 
     `user_deleted` means that the whole user was deleted, so brokers close the user's connections.
     In that case the record is written even if the user had no credential for `mechanism`.
-    `user_deleted` is a field instead of a separate record type. Older brokers ignore unknown
-    fields, so the field needs no higher feature level.
     """
 
     user: str
@@ -516,8 +445,8 @@ class Session(msgspec.Struct, frozen=True):
     groups: tuple[str, ...]
     expires_ms: int
     browser: bytes = b""
-    """A hash of the provider's id of the browser, if any. An older broker drops this field, and
-    a sign-out then ends only one session."""
+    """A hash of the provider's id of the browser, if any. Without it, a sign-out ends only one
+    session."""
 
 
 class SessionsChanged(msgspec.Struct, frozen=True, tag="sessions-changed"):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate_broker.core.metadata.mirrors import Mirror, Raises, TopicMirror
+from quorate_broker.core.metadata.mirrors import Mirror, RetentionIncreases, TopicMirror
 from quorate_broker.core.metadata.records import (
     OWED_MARKERS,
     BrokerRegistered,
@@ -49,7 +49,7 @@ class StoredTopic(msgspec.Struct, frozen=True):
     restored_ms: int = 0
     mirror: TopicMirror | msgspec.UnsetType = msgspec.UNSET
     pending_factor: int | msgspec.UnsetType = msgspec.UNSET
-    raises: Raises | msgspec.UnsetType = msgspec.UNSET
+    raises: RetentionIncreases | msgspec.UnsetType = msgspec.UNSET
     former_name: str | msgspec.UnsetType = msgspec.UNSET
     recoveries: dict[int, Recovery] | msgspec.UnsetType = msgspec.UNSET
 
@@ -102,8 +102,8 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     joined: tuple[int, ...] | msgspec.UnsetType = msgspec.UNSET
     departures: dict[int, int] | msgspec.UnsetType = msgspec.UNSET
     is_whole: bool | msgspec.UnsetType = msgspec.UNSET
-    """Set in every snapshot at a feature level that version 0.6 does not support. That version
-    skips the records of such a level, and can write a snapshot without them before it exits."""
+    """Set in every complete snapshot from feature level 16 on. A snapshot of such a level without
+    this mark comes from a program that has skipped the level's records, and counts as damaged."""
 
     def __repr__(self) -> str:
         return f"State(cluster_id={self.cluster_id!r}, version={self.version})"

@@ -254,14 +254,3 @@ class ClusterStateMachine:
             self._allocation_era = self._era
         record = records.ProducerIdsAllocated(first + PRODUCER_ID_BLOCK)
         return [record], commands.ProducerIds(first, PRODUCER_ID_BLOCK)
-
-
-def require(image: Image, level: int) -> None:
-    """Raise KafkaError if the cluster's feature level is below `level`."""
-    if image.feature_level < level:
-        raise KafkaError(
-            ErrorCode.UNSUPPORTED_VERSION,
-            f"the cluster is at feature level {image.feature_level}, but this request needs "
-            f"level {level}. The level can be raised when every broker runs a version that "
-            "supports it",
-        )

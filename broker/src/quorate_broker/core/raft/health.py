@@ -21,7 +21,7 @@ class BrokerHealth:
         self.timeout_factor = 1
         self.heartbeat_factor = 1
         """The factor for the heartbeat interval. It is 1, or at most half of the timeout factor,
-        because brokers of older versions do not extend their timeouts."""
+        because another broker may not have extended its timeouts yet."""
         self.own_factor = 1
         """The factor that this broker's own event loop needs. Only this value is announced, so that
         brokers do not keep each other's factors high."""

@@ -77,8 +77,7 @@ class HardState(msgspec.Struct, frozen=True):
 
 
 class Caveat(IntEnum):
-    """Why a vote does not count fully (`trust`). A reply with a caveat never has `granted` set, so
-    older versions take it for a refusal."""
+    """Why a vote does not count fully (`trust`). A reply with a caveat never has `granted` set."""
 
     NONE = 0
     SUSPECT = 1

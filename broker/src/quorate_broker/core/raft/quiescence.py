@@ -1,7 +1,7 @@
 """Quiescence: an idle group sends no heartbeats (as in CockroachDB).
 
 Most groups use `shared_heartbeats` instead. Quiescence serves the metadata group, and groups with a
-broker of an older version.
+follower that declines shared heartbeats.
 
 A group can quiesce when it has been idle for a while and every member has committed the whole log.
 The leader proposes this in its heartbeats. A follower that agrees stops its election timer and

@@ -11,7 +11,7 @@ needed:
     lacks the commit index, or recovers       at the usual interval
     awaits entries, or does not answer        at intervals that double
     has lost its connection                   when its broker has returned (`resume`)
-    declines (an older version)               at the usual interval, until the group is quiescent
+    declines shared heartbeats                at the usual interval, until the group is quiescent
 
 A follower is *settled* if it has the whole log and the commit index, or if the native extension
 replicates to it without lag. Shared heartbeats cannot affect safety: a commit still needs the

@@ -62,8 +62,8 @@ class Operations:
 class AclIndex:
     """A set of ACLs, and the stored groups of users.
 
-    Earlier versions accepted an address range as a host, but matched no client with it. Such an ACL
-    stays inactive until it is created again, so that an upgrade changes nobody's permissions.
+    An ACL with an address range that was stored below feature level 11 matches no client. It stays
+    inactive until it is created again, so that an upgrade changes nobody's permissions.
     """
 
     def __init__(self, acls: Iterable[Acl] = ()) -> None:

@@ -307,7 +307,7 @@ def newest_ms(header: BatchHeader, buf: Buffer) -> int:
     The records are read only if the whole batch is in `buf`.
     """
     if header.omits_time and len(buf) >= header.size:
-        with contextlib.suppress(BatchError):  # earlier releases stored malformed records too
+        with contextlib.suppress(BatchError):  # a stored record may be malformed
             deltas = [record.timestamp_delta for record in records(buf)]
             return header.base_timestamp + max(deltas)
     return header.newest_ms

@@ -4,7 +4,7 @@ If most brokers restart from snapshots, a disk that has run for longer may have 
 history lacks. It has none if its logs were already where they are now at the time of each snapshot.
 The disk is then as good as a snapshot of that same moment, and its broker may rejoin.
 
-A running broker therefore stores a `progress.Rest`: a digest of its logs' positions, and for each
+A running broker therefore stores a `progress.IdleLogs`: a digest of its logs' positions, and for each
 other broker a count that was reached after the logs had last moved. The logs may move again just
 before a crash, so the claim counts only after the broker has compared the digest with its files.
 
@@ -28,7 +28,7 @@ from quorate_broker.core.log.batched_sync import run_steps
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import Disk
 from quorate_broker.core.log.log import Log, LogSettings
-from quorate_broker.core.log.progress import Position, Report, Rest
+from quorate_broker.core.log.progress import IdleLogs, Position, Report
 from quorate_broker.core.log.recovery.recovery import Group
 from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.messages import Peer
@@ -88,7 +88,7 @@ class LogPositions:
         self._replicated = _Ends()
         self._unreplicated = _Ends()
 
-    async def find_rest(self, heard: Mapping[int, Report], own: Report | None) -> Rest | None:
+    async def find_rest(self, heard: Mapping[int, Report], own: Report | None) -> IdleLogs | None:
         """Returns None unless the logs have rested for long enough. Call it once for each count."""
         driven = list(self._manager.driven)
         self._manager.driven.clear()
@@ -102,7 +102,7 @@ class LogPositions:
         ]
         if not settled:
             return None
-        rest = Rest(await self._replicated.find_digest(), settled)
+        rest = IdleLogs(await self._replicated.find_digest(), settled)
         if len(counts) < 2:
             return rest
         (run, _), seconds = max(counts)
@@ -125,8 +125,8 @@ class LogPositions:
 
 
 def confirm(
-    rest: Rest, disk: Disk, datadir: DataDir, topic_ids: Collection[uuid.UUID]
-) -> Rest | None:
+    rest: IdleLogs, disk: Disk, datadir: DataDir, topic_ids: Collection[uuid.UUID]
+) -> IdleLogs | None:
     """Returns the part of the claim that these topics' closed logs bear out. Blocking."""
     me = Peer(datadir.node.node_id, datadir.node.incarnation)
     votes = vote_journal.read_states(disk, datadir.journal_path) or {}

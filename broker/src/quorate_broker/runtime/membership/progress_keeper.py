@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from quorate_broker.core.log import progress
 from quorate_broker.core.log.datadir import DataDir
 from quorate_broker.core.log.disk import Disk
-from quorate_broker.core.log.progress import STOPPED, Position, Report, Rest
+from quorate_broker.core.log.progress import STOPPED, IdleLogs, Position, Report
 from quorate_broker.core.metadata.records import Start
 from quorate_broker.runtime.membership.log_positions import LogPositions
 from quorate_broker.runtime.storage.disks import Disks
@@ -47,7 +47,7 @@ class ProgressKeeper:
         self.reports = Reports(heard=dict(datadir.progress.heard))
         self.current = replace(datadir.progress, heard=self.reports.heard)
         self.on_change: Callable[[], None] = lambda: None
-        self._rest: Rest | None = None
+        self._rest: IdleLogs | None = None
 
     async def run(
         self,

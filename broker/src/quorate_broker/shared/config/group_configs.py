@@ -101,46 +101,6 @@ GROUP_SETTINGS: Mapping[str, GroupSetting] = {
         )
     },
 }
-NEWER_CHOICES: Mapping[str, GroupChoice] = {
-    SHARE_BACKOFF: _number(
-        0, 0, _DAY_MS, "Time that a record waits after its first failed delivery"
-    ),
-    SHARE_BACKOFF_MULTIPLIER: _number(
-        2, 1, 100, "Factor by which the wait grows with each further failed delivery"
-    ),
-    SHARE_BACKOFF_MAX: _number(
-        _DAY_MS, 0, _DAY_MS, "Maximum time that a record waits for its next delivery"
-    ),
-    SHARE_RENEWAL: _switch("true", "Whether members may renew the locks on their records"),
-    SHARE_ASSIGNMENT_INTERVAL: _number(
-        0, 0, 15_000, "Minimum time between two computations of a share group's assignment"
-    ),
-    "share.assignor.offload.enable": _switch("false", _NO_OFFLOAD),
-    "consumer.assignor.offload.enable": _switch("false", _NO_OFFLOAD),
-}
-"""The settings that need the feature level `SHARE_RETRIES`."""
-JOB_CHOICES: Mapping[str, GroupChoice] = {
-    SHARE_DELIVERY_RECORDS: _number(
-        0,
-        0,
-        10_000,
-        "Maximum number of records that a broker gives a member at a time, whatever the member asks"
-        " for and however large the producer's batches are. With 0, the member decides",
-    ),
-    SHARE_RELEASE_MODE: GroupChoice(
-        "off",
-        re.compile("off|fixed|exponential"),
-        "How a failed record waits for its next delivery (KIP-1395): off, fixed, or exponential,"
-        " which doubles each wait and varies it by up to 20%",
-    ),
-    SHARE_RELEASE_BACKOFF: _number(
-        2_000, 0, _DAY_MS, f"The fixed or the first wait. It needs {SHARE_RELEASE_MODE}"
-    ),
-    SHARE_RELEASE_BACKOFF_MAX: _number(
-        60_000, 0, _DAY_MS, f"The longest wait if {SHARE_RELEASE_MODE} is exponential"
-    ),
-}
-"""The settings that need the feature level `SHARE_JOBS`."""
 GROUP_CHOICES: Mapping[str, GroupChoice] = {
     SHARE_RESET: GroupChoice(
         "latest",
@@ -166,8 +126,40 @@ GROUP_CHOICES: Mapping[str, GroupChoice] = {
     DEAD_LETTER_COPY: _switch(
         "false", "Whether a dead letter has the key and the value of the original record"
     ),
-    **NEWER_CHOICES,
-    **JOB_CHOICES,
+    SHARE_BACKOFF: _number(
+        0, 0, _DAY_MS, "Time that a record waits after its first failed delivery"
+    ),
+    SHARE_BACKOFF_MULTIPLIER: _number(
+        2, 1, 100, "Factor by which the wait grows with each further failed delivery"
+    ),
+    SHARE_BACKOFF_MAX: _number(
+        _DAY_MS, 0, _DAY_MS, "Maximum time that a record waits for its next delivery"
+    ),
+    SHARE_RENEWAL: _switch("true", "Whether members may renew the locks on their records"),
+    SHARE_ASSIGNMENT_INTERVAL: _number(
+        0, 0, 15_000, "Minimum time between two computations of a share group's assignment"
+    ),
+    "share.assignor.offload.enable": _switch("false", _NO_OFFLOAD),
+    "consumer.assignor.offload.enable": _switch("false", _NO_OFFLOAD),
+    SHARE_DELIVERY_RECORDS: _number(
+        0,
+        0,
+        10_000,
+        "Maximum number of records that a broker gives a member at a time, whatever the member asks"
+        " for and however large the producer's batches are. With 0, the member decides",
+    ),
+    SHARE_RELEASE_MODE: GroupChoice(
+        "off",
+        re.compile("off|fixed|exponential"),
+        "How a failed record waits for its next delivery (KIP-1395): off, fixed, or exponential,"
+        " which doubles each wait and varies it by up to 20%",
+    ),
+    SHARE_RELEASE_BACKOFF: _number(
+        2_000, 0, _DAY_MS, f"The fixed or the first wait. It needs {SHARE_RELEASE_MODE}"
+    ),
+    SHARE_RELEASE_BACKOFF_MAX: _number(
+        60_000, 0, _DAY_MS, f"The longest wait if {SHARE_RELEASE_MODE} is exponential"
+    ),
 }
 
 

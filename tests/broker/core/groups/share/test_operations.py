@@ -13,7 +13,7 @@ from quorate_broker.core.groups.share.rules import Backoff, Cause, Rules
 
 NOW = Now(0, 1_000_000)
 JOBS = 300
-RULES = Rules(backoff=Backoff(500, 1, 500), has_schedule=True, stores_causes=True)
+RULES = Rules(backoff=Backoff(500, 1, 500))
 
 
 def release(offsets, rules=RULES):
@@ -39,13 +39,12 @@ def list_due_ms(progress):
     return {at: run.due_ms for run in runs for at in range(run.first, run.last + 1)}
 
 
-@pytest.mark.parametrize("has_schedule", [True, False])
 @pytest.mark.parametrize("seed", range(10))
-def test_operations_agree_with_a_table_of_due_times(monkeypatch, seed, has_schedule):
+def test_operations_agree_with_a_table_of_due_times(monkeypatch, seed):
     monkeypatch.setattr(schedule, "PAGE_RUNS", 4)
     dice = random.Random(seed)
     expected = dict.fromkeys(dice.sample(range(JOBS), JOBS // 2), NOW.wall_ms + 501)
-    progress = release(expected, RULES._replace(has_schedule=has_schedule))
+    progress = release(expected, RULES)
     for operation in dice.choices([*Operation], k=15):
         first = 0 if operation is Operation.PURGE else dice.randrange(JOBS)
         last = min(JOBS - 1, first + dice.choice((0, 3, 20, 150)))
@@ -59,9 +58,8 @@ def test_operations_agree_with_a_table_of_due_times(monkeypatch, seed, has_sched
         assert progress.start == min(expected, default=JOBS)
 
 
-@pytest.mark.parametrize(("stores_causes", "stored"), [(False, 1), (True, 33)])
-def test_a_page_has_causes_only_when_all_brokers_can_read_them(stores_causes, stored):
-    (page,) = release({7}, RULES._replace(stores_causes=stores_causes)).schedule.pages
-    assert msgspec.msgpack.decode(page.data) == [7, 0, stored, NOW.wall_ms + 501]
+def test_a_page_has_the_causes_of_its_records():
+    (page,) = release({7}, RULES).schedule.pages
+    assert msgspec.msgpack.decode(page.data) == [7, 0, 33, NOW.wall_ms + 501]
     (run,) = page.decode()
-    assert (run.times, run.cause) == (1, Cause.RELEASED if stores_causes else Cause.UNKNOWN)
+    assert (run.times, run.cause) == (1, Cause.RELEASED)

@@ -18,7 +18,7 @@ from quorate_broker.core.groups.share.rules import Backoff, Rules
 from quorate_broker.core.groups.share.schedule import Run, Schedule
 from quorate_broker.shared.errors import KafkaError
 
-RULES = Rules(lock_ms=300, max_locks=100, backoff=Backoff(1_000, 2, 9_000), has_schedule=True)
+RULES = Rules(lock_ms=300, max_locks=100, backoff=Backoff(1_000, 2, 9_000))
 WALL_MS = 1_800_000_000_000
 
 
@@ -172,7 +172,7 @@ def test_a_state_of_an_older_version_begins_its_waits_anew():
     assert leader.fetch(end=8) == {5: 3, 6: 3}
 
 
-@pytest.mark.parametrize("rules", [RULES._replace(has_schedule=False), Rules(has_schedule=True)])
+@pytest.mark.parametrize("rules", [Rules()])
 def test_the_stored_form_stays_without_delays_and_below_the_feature_level(rules):
     leader = Leader(rules)
     leader.fail(most=2)

@@ -14,11 +14,10 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.records import Member
 from quorate_broker.core.metadata.replicas import rebalancing
 from quorate_broker.features.balancing.rules.plan import max_concurrent_moves
-from quorate_broker.shared.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 from quorate_testkit.broker.harnesses.planner_world import plan_resizing
 
-LEVEL = records.FILLING
+LEVEL = records.FEATURE_LEVEL
 
 
 class Leader(ClusterLeader):
@@ -252,14 +251,6 @@ def test_asked_for_every_broker_below_its_share_is_filled_and_no_other() -> None
     before = len(leader.log)
     leader.do(commands.Rebalance())
     assert len(leader.log) == before
-
-
-def test_below_its_feature_level_rebalancing_is_off_and_refused_on_request() -> None:
-    leader = Leader(level=LEVEL - 1)
-    leader.topic("a", 30)
-    leader.join(4, level=LEVEL - 1)
-    assert leader.image.filling == frozenset()
-    assert leader.refusal(commands.Rebalance()).code == ErrorCode.UNSUPPORTED_VERSION
 
 
 @settings(max_examples=60, deadline=None)

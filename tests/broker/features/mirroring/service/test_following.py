@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
 
 from quorate_broker.core.groups.share.commands import MoveShareOffsets, OpenShareState
@@ -182,13 +184,14 @@ async def test_schemas_keep_their_ids_in_a_read_only_registry(source: Site, targ
     assert b'"id":3' in await ask(target, "POST", "subjects/b/versions", "long")
 
 
-@on_two_clusters(settings=["feature.level.known=10"])
+@on_two_clusters()
 async def test_producers_of_an_upgraded_cluster_get_distant_ids(source: Site, target: Site):
+    """Data below feature level 11 has producer ids that count from 0."""
     await source.create("t")
     await target.create("own")
-    await (await target.begin("id", "own", b"before")).end(True)
+    with mock.patch.object(producer_ids, "next_block", return_value=0):
+        await (await target.begin("id", "own", b"before")).end(True)
     target.kill()
-    target.cluster.settings = ()
     await target.start()
     await Link(source, target).create()
     await (await target.begin("id", "own", b"after")).end(True)

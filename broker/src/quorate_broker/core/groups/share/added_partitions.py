@@ -3,7 +3,7 @@
 As in Kafka, `share.auto.offset.reset` does not apply to such a partition: the group starts at its
 first record, because producers may write before any member fetches. The group therefore remembers
 how many partitions each topic had when it was first assigned. These counts are stored in a header
-of the group's record, which Kafka's tools and older brokers ignore. Next: `states`.
+of the group's record, which Kafka's tools ignore. Next: `states`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ def is_added(
 ) -> bool:
     """Whether a partition without a stored state is newer than the group's use of its topic.
 
-    A group has no count if its offsets came from a mirror, a backup, a reset or an older broker.
+    A group has no count if its offsets came from a mirror, a backup or a reset, or if its
+    record lacks the header.
     """
     if topic_id in counts:
         return partition >= counts[topic_id]

@@ -54,7 +54,7 @@ class Origin(NamedTuple):
     partition: int
     offset: int
     topic_id: bytes | None
-    """See `encode_topic_id`. The letters of Kafka and of older brokers have no id."""
+    """See `encode_topic_id`. A letter may have no id, as those of Kafka do."""
 
 
 class Failure(NamedTuple):

@@ -14,7 +14,7 @@ If the group has a back-off, a record waits before each further attempt:
 
     ACQUIRED  --release, or the lock expires--> WAITING --the delay ends--> AVAILABLE
 
-From feature level 15 on, `progress` takes a WAITING record away at once. When the record is due, or
+`progress` takes a WAITING record away at once. When the record is due, or
 is redriven, `reopen` makes it AVAILABLE again, and moves `start` back to it if necessary. If
 retention deletes the record first, it is EXPIRED until it is archived.
 
@@ -182,8 +182,6 @@ class Deliveries:
                 state = State.AVAILABLE
                 if rules.backoff.first_ms > 0:
                     count -= 1
-            elif state is State.WAITING and not rules.has_schedule:
-                state = State.AVAILABLE
             returns = f".{run.returns}" if run.returns else ""
             parts.append(f"{state.value}{run.last - run.first + 1}.{count}{returns}")
         return " ".join(parts)

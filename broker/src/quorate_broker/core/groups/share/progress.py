@@ -23,7 +23,7 @@ from quorate_broker.core.groups.share.deliveries import (
     OffsetRange,
     State,
 )
-from quorate_broker.core.groups.share.rules import Backoff, Cause, Rules
+from quorate_broker.core.groups.share.rules import Backoff, Rules
 from quorate_broker.core.groups.share.schedule import Run, Schedule
 from quorate_broker.core.groups.share.summary import Redriven, Summary
 from quorate_broker.shared.clock import MAX_CLOCK_SKEW_MS
@@ -92,7 +92,7 @@ class Progress:
         schedule = self.schedule
         text = window.encode(rules)
         has_more = rules.backoff.first_ms or window.dead or self.redriven or schedule.unsaved
-        if not (self._sequence or (rules.has_schedule and has_more)):
+        if not (self._sequence or has_more):
             return Snapshot(window.start, text, {})
         self._sequence += 1
         sizes = len(schedule.pages), schedule.size, window.dead
@@ -119,8 +119,6 @@ class Progress:
         if not rules.stores_waits or self.schedule.is_full:
             return False
         waiting = [to_run(one, now) for one in self.deliveries.take_waiting()]
-        if not rules.stores_causes:
-            waiting = [one._replace(cause=Cause.UNKNOWN) for one in waiting]
         self.schedule.add(waiting)
         return bool(waiting)
 

@@ -50,10 +50,6 @@ class Rules(NamedTuple):
     dead_letter_topic: str = ""
     backoff: Backoff = Backoff()
     may_renew: bool = True
-    has_schedule: bool = False
-    """Whether all brokers can read a schedule, and the states that came with it."""
-    stores_causes: bool = False
-    """Whether all brokers can read a `Cause` in a schedule."""
     max_records: int = 0
     """The most records in one response, even if that splits a batch. With 0, members decide."""
 
@@ -64,7 +60,7 @@ class Rules(NamedTuple):
 
     @property
     def stores_waits(self) -> bool:
-        return self.has_schedule and self.backoff.first_ms > 0
+        return self.backoff.first_ms > 0
 
     @property
     def alone_from(self) -> int:

@@ -32,7 +32,7 @@ Changes = Mapping[int, bytes | None]
 
 _CAUSE_UNIT = 32
 """A cause is stored in multiples of this number, which are added to the delivery count. The sum
-takes one byte, and a page without causes has the form that older brokers read."""
+takes one byte, and a count below this number has no cause."""
 _FIRST = attrgetter("first")
 _LAST = attrgetter("last")
 _NUMBERS = msgspec.msgpack.Decoder(list[int])

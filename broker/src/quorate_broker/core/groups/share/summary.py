@@ -1,6 +1,6 @@
 """What a stored share state says besides its records in flight.
 
-The state's text is that of `deliveries`. From feature level 15 on, a `Summary` precedes it once the
+The state's text is that of `deliveries`. A `Summary` precedes it once the
 group has used delays, has given up a record, or was redriven. The committed offset is always the
 first unfinished record, so a reader that cannot use the rest loses nothing. Next: `progress`.
 """
@@ -20,7 +20,11 @@ of a range is exclusive. See `redriven`."""
 
 
 class Summary(msgspec.Struct, frozen=True, array_like=True):
-    """It is stored as a JSON array without spaces."""
+    """The totals of a share partition's stored state: where its records in flight begin, and how
+    many records wait or are dead.
+
+    The summary is stored as a JSON array without spaces.
+    """
 
     generation: int = 0
     """Identifies the schedule's pages among those of earlier states of the partition."""

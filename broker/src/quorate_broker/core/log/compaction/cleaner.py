@@ -76,7 +76,7 @@ class CleanerPolicy:
     is_native: bool = False
     """Whether the native extension does the work for each batch and record."""
     removes_aborts: bool = True
-    """Whether abort markers may be removed, which older brokers do not expect."""
+    """Whether abort markers may be removed."""
 
     @property
     def has_deadline(self) -> bool:

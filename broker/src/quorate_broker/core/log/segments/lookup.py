@@ -153,7 +153,7 @@ def record_times(header: BatchHeader, data: memoryview) -> Iterator[tuple[int, i
     """(offset, timestamp) of each record."""
     try:
         records = batch.records(data)
-    except batch.BatchError:  # an older broker version may have accepted a malformed batch
+    except batch.BatchError:  # a stored batch may be malformed
         yield header.base_offset, header.newest_ms
         return
     is_stamped = header.attributes & LOG_APPEND_TIME

@@ -269,7 +269,7 @@ def retire_lost_disks(image: Image, command: commands.RetireLostDisks) -> Decisi
     """Retire lost disks.
 
     A placeholder member takes each disk's place until a new disk replaces it. The change is written
-    as `BrokerReplaced`, a record type that all broker versions understand.
+    as `BrokerReplaced`.
     """
     written: list[records.MetadataRecord] = []
     for member in command.members:

@@ -6,14 +6,9 @@ Read next: `features.validation`, which applies these rules.
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorate_broker.core.metadata import records
 from quorate_broker.shared.config import TopicConfig
-from quorate_broker.shared.config.definitions import schema_checks
-from quorate_broker.shared.config.dynamic_config import text_of
-from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 
 class Level(enum.StrEnum):
@@ -75,17 +70,3 @@ def _combine(own_level: str, has_id_switch: bool, *strategies: str) -> PartRule:
     chosen = (Strategy(name.rpartition(".")[2]) for name in strategies)
     others = (strategy for strategy in chosen if strategy is not Strategy.TOPIC)
     return PartRule(level, Strategy.TOPIC if level is Level.JSON else next(others, Strategy.TOPIC))
-
-
-def check_level(own: Mapping[str, str], feature_level: int) -> None:
-    """Raise KafkaError if these settings ask for a check that an older leader would skip."""
-    if feature_level >= records.SCHEMA_VALIDATION:
-        return
-    for row in schema_checks.SWITCHES:
-        if row.name in own and own[row.name] != text_of(row.default):
-            raise KafkaError(
-                ErrorCode.INVALID_CONFIG,
-                f"{row.name}={own[row.name]} requires feature level {records.SCHEMA_VALIDATION}, "
-                f"but the cluster is at level {feature_level}. Upgrade all brokers, and raise the "
-                "level.",
-            )

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate_broker.core.metadata.mirrors import RAISES_KEY, TOMBSTONE_SETTING, Raises
+from quorate_broker.core.metadata.mirrors import RAISES_KEY, TOMBSTONE_SETTING, RetentionIncreases
 from quorate_broker.interfaces.client import configs
 from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway
 
@@ -29,7 +29,7 @@ async def read(
             continue
         found[name] = int(text)
         with contextlib.suppress(msgspec.MsgspecError):
-            raises = msgspec.json.decode(values.get(RAISES_KEY, ""), type=Raises)
+            raises = msgspec.json.decode(values.get(RAISES_KEY, ""), type=RetentionIncreases)
             if (known := known_raises.get(name)) is not None and raises.count > known:
                 found[name] = min(found[name], raises.least_ms)
     return found

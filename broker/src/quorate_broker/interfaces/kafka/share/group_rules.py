@@ -31,8 +31,6 @@ def rules_of(context: Context, group_id: str) -> Rules:
         settings.group_share_record_lock_duration_ms,
         settings.group_share_delivery_count_limit,
         settings.group_share_partition_max_record_locks,
-        has_schedule=True,
-        stores_causes=True,
     )
     if own := context.image.group_configs.get(group_id):
         lock_ms, deliveries, locks = (

@@ -573,7 +573,10 @@ class SharedPartition:
     # --- the coordinator
 
     async def _open_current(self, view: Partition, creates: bool = False) -> None:
-        """Load the current state. Only `creates` allows a new one. Raises KafkaError."""
+        """Load the group's state of this partition from the coordinator. Raises KafkaError.
+
+        If the group has no state yet, the coordinator creates one only if `creates` is set.
+        """
         self.keeper.needs_check = True
         await self.keeper.open(view, checks=True, creates=creates)
         self._used_ms = self._context.clock.monotonic_ms()

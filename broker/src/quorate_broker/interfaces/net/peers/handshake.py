@@ -88,7 +88,7 @@ class Welcome(msgspec.Struct, frozen=True):
     connecting broker's last start that the metadata records, and `is_forked` means that the two
     brokers belong to different histories of the cluster (`membership.starts`). `is_clone` means
     that another process of the connecting broker is certainly running. `must_compare` asks the
-    connecting broker to confirm its `progress.Rest`.
+    connecting broker to confirm its `progress.IdleLogs`.
     """
 
     version: int

@@ -9,7 +9,7 @@ import pytest
 
 from quorate_broker.core.groups import mirrored_offsets
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.core.metadata.mirrors import Raises, State, TopicMirror
+from quorate_broker.core.metadata.mirrors import RetentionIncreases, State, TopicMirror
 from quorate_broker.features.mirroring.copying import fence
 from quorate_broker.features.mirroring.copying.partition_copy import PartitionCopy
 from quorate_broker.features.mirroring.migration.way_back.copier import Copier
@@ -32,7 +32,7 @@ def way_back_trusts_markers(patch: pytest.MonkeyPatch) -> None:
 
 
 def raises_are_not_counted(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(Raises, "after_change", lambda raises, *_: raises)
+    patch.setattr(RetentionIncreases, "after_change", lambda raises, *_: raises)
 
 
 def former_primary_keeps_deleted_topics(patch: pytest.MonkeyPatch) -> None:

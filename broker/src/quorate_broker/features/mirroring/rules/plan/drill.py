@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from quorate_broker.core import inventory
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import (
-    Beneath,
     Cleanup,
     Drill,
     DrillEnd,
     State,
+    StateWithoutDrill,
     TopicMirror,
 )
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
@@ -29,7 +29,7 @@ from quorate_broker.shared.text import counted
 _KEEP = "If the applications have moved here already, add --keep-drill"
 
 
-def begin(draft: Draft, topic: Topic) -> Beneath | None:
+def begin(draft: Draft, topic: Topic) -> StateWithoutDrill | None:
     """Return what a topic keeps beneath its new drill."""
     facts = draft.facts
     drill = draft.mirror.drill
@@ -39,7 +39,7 @@ def begin(draft: Draft, topic: Topic) -> Beneath | None:
         settings = {name: dict(own) for name, own in _list_group_settings(draft).items()}
         drill = Drill(facts.number, topic_ids, settings, fingerprints=dict(facts.fingerprints))
         draft.mirror = replace(draft.mirror, drill=drill)
-    return Beneath(dict(topic.config), state_of(topic).history)
+    return StateWithoutDrill(dict(topic.config), state_of(topic).history)
 
 
 def _list_group_settings(draft: Draft) -> group_settings.ByGroup:
