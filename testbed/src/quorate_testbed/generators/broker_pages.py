@@ -148,7 +148,8 @@ Admin API, and the older version can still start on their data. Each broker logs
 | The broker finds | What it does | What you do |
 |---|---|---|
 | A running broker of an older version | It exits before it writes to its disk. \
-With an empty disk, it waits and does not join. | Stop all brokers first, or upgrade through the previous release. |
+With an empty disk, it waits and does not join. \
+| Stop all brokers first, or upgrade through the previous release. |
 | A member that has not started with this version | It waits. | Start that member. If it is lost, \
 send `PUT /v1/features/owed_markers`, and then replace or decommission it. |
 | `feature.level.raise=asked` | It waits, because a higher level would prevent a rollback. \

@@ -27,7 +27,7 @@ SHARE_KEY = "quorate.mirror.share"
 SELECTED_KEY = "quorate.mirror.selected"
 """A topic or group, which need not exist, returns the source id of each mirror that selects it."""
 RAISES_KEY = "quorate.mirror.raises"
-"""A topic returns its `RetentionIncreases` under this name, beside the other settings that were asked for."""
+"""The name under which a topic returns its `RetentionIncreases`, beside its other settings."""
 TOMBSTONE_SETTING = "delete.retention.ms"
 _FOREVER = str((1 << 63) - 1)
 KEEP_ALL = {

@@ -4,7 +4,7 @@ If most brokers restart from snapshots, a disk that has run for longer may have 
 history lacks. It has none if its logs were already where they are now at the time of each snapshot.
 The disk is then as good as a snapshot of that same moment, and its broker may rejoin.
 
-A running broker therefore stores a `progress.IdleLogs`: a digest of its logs' positions, and for each
+A running broker therefore stores `progress.IdleLogs`: a digest of its logs' positions, and for each
 other broker a count that was reached after the logs had last moved. The logs may move again just
 before a crash, so the claim counts only after the broker has compared the digest with its files.
 

@@ -149,7 +149,7 @@ def test_any_number_of_records_pass_one_that_waits_and_the_state_stays_small() -
     one = Deliveries(0)
     process(one, RELEASE)
     assert all(process(one, (ACCEPT, REJECT)[at % 2]) == at for at in range(1, 500))
-    assert (one.encode(RULES), len(one._batches) < 6) == ("v1.1 r499.1", True)
+    assert (one.encode(RULES), len(one._batches) < 6) == ("w1.1 r499.1", True)
     assert [one.end_delays(PATIENT, at_ms) for at_ms in (999, 1_000)] == [False, True]
     assert one.reach(AcquireRequest("a", 10), PATIENT) == 0, "finished records are not read"
     assert (process(one, ACCEPT), one.start) == (0, 500)
