@@ -266,7 +266,9 @@ SEEDS = {one: ("seed", one) for one in (1, 2, 3)}
 def test_peer_connections_get_changed_addresses_and_seeds_keep_their_own() -> None:
     node = Node()
     peer_addresses = PeerAddresses(cast(Any, node), SEEDS)
-    node.do(commands.RegisterBroker(2, "disk-2", "elsewhere", 2, (), None, "1", 2))
+    node.do(
+        commands.RegisterBroker(2, "disk-2", "elsewhere", 2, (), None, "1", records.FEATURE_LEVEL)
+    )
     peer_addresses.update(node.image)
     assert node.peer_updates == []
     node.do(commands.AdmitBroker(4, "disk-4", "four", 4, records.FEATURE_LEVEL))
@@ -285,7 +287,7 @@ def test_a_seed_is_followed_to_a_new_address_and_forgotten_when_it_leaves(is_new
     node = Node()
     peer_addresses = PeerAddresses(cast(Any, node), SEEDS)
     for host in ("before", "after"):
-        node.do(commands.RegisterBroker(2, "disk-2", host, 2, (), None, "1", 2))
+        node.do(commands.RegisterBroker(2, "disk-2", host, 2, (), None, "1", records.FEATURE_LEVEL))
         peer_addresses.update(node.image, is_news)
     assert node.peer_updates == [(2, "after", 2)] * is_news
     node.peer_updates.clear()

@@ -81,7 +81,7 @@ def common_level(image: Image, known: Mapping[int, BrokerRegistration]) -> int:
     levels = [
         known[one.node_id].feature_level if one.node_id in known else 0 for one in image.members
     ]
-    return min(*levels, image.knows)
+    return min(*levels, image.knows) if levels else 0
 
 
 def raise_level(image: Image, command: commands.RaiseFeatureLevel) -> Decision:
