@@ -46,7 +46,7 @@ def a_full_disk_ignores_what_groups_have_read(patch: Patch) -> None:
     async def find_nothing(*_: object) -> dict[tuple[str, int], int]:
         return {}
 
-    patch.setattr(read_offsets, "find", find_nothing)
+    patch.setattr(read_offsets.ReadOffsets, "find", find_nothing)
 
 
 def no_log_is_lent(patch: Patch) -> None:
