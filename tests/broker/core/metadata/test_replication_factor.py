@@ -37,7 +37,7 @@ class Cluster(ClusterLeader):
         self.do(commands.CreateTopics((commands.NewTopic(name, 12, factor, config=dict(config)),)))
 
     def change(self, factor, able=ALL, in_sync=ALL):
-        seen = observe_empty(self.image, unable=ALL - able)
+        seen = observe_empty(self.image, limit=100, unable=ALL - able)
         seen = dataclasses.replace(seen, in_sync=lambda *_: in_sync)
         (moves,) = plan_factors(seen, [(self.name, factor)])
         if isinstance(moves, KafkaError):
