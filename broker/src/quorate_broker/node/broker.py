@@ -96,8 +96,6 @@ class Broker:
         metadata: MetadataGroup,
     ) -> None:
         environment = resources.environment
-        disks = resources.disks
-        datadir = resources.datadir
         dynamic_config = resources.dynamic_config
         source = environment.random
         self._resources = resources
@@ -115,7 +113,6 @@ class Broker:
         self.data_path: DataPath | None = None
         self._group_commit: GroupCommit | None = None
         self.features = features
-        manager = replicas.manager
         leaders = replicas.leaders
         leaders.starting.add(peers.me.node_id)
         self.timeline = replicas.timeline
@@ -139,10 +136,10 @@ class Broker:
             source,
             peers,
             resources.calls,
-            manager,
+            replicas.manager,
             leaders,
             controller,
-            disks,
+            resources.disks,
             features.backups,
             features.tiering,
             produce_gate=disk_space.produce_gate,
@@ -174,7 +171,7 @@ class Broker:
             parts, disk_space, self._renew_journal
         )
         self._deleted_topics = maintenance.make_deleted_topic_files(
-            parts, disk_space, datadir, self.replica_reconciler.kept
+            parts, disk_space, resources.datadir, self.replica_reconciler.kept
         )
         self.space_reclaimer = maintenance.make_space_reclaimer(
             parts, self.context.groups, self._log_maintenance.retention, self._deleted_topics
