@@ -1,5 +1,6 @@
 """What a container runs, and the scripts that Kafka's images have."""
 
+import contextlib
 import json
 import os
 import subprocess
@@ -7,7 +8,7 @@ import sys
 
 import pytest
 
-from quorate_broker.cli.kafka_image import entry, files, handover, stray_data, volumes
+from quorate_broker.cli.kafka_image import entry, files, handover, startup, stray_data, volumes
 from quorate_broker.cli.kafka_image.tools import __main__ as tools
 from quorate_broker.shared import config
 
@@ -175,3 +176,11 @@ def test_a_file_in_a_closed_folder_is_not_taken_for_missing(choose, monkeypatch)
         patch.setattr(os, "stat", lambda path, **_: deny(path))
         found = entry.find_property_files()
     assert found == entry.PROPERTY_FILES
+
+
+def test_a_property_that_is_not_utf_8_is_named_with_its_file(tmp_path):
+    path = tmp_path / "server.properties"
+    path.write_bytes("broker.rack=Köln\n".encode("latin-1"))
+    message = r"server\.properties: 'broker\.rack' .* save the file as UTF-8"
+    with contextlib.ExitStack() as kept, pytest.raises(config.ConfigError, match=message):
+        startup.translate(str(path), (), kept)
