@@ -48,6 +48,7 @@ def test_a_broker_that_dies_at_a_durable_step_comes_back_with_all_it_acknowledge
 
 
 @pytest.mark.full
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize(
     ("moment", "operation"),
     [(moment, name) for name in sabotage.OPERATIONS for moment in sabotage.list_moments(name)],
