@@ -10,7 +10,7 @@ spec:
 
   # Maximum feature level of the cluster metadata. Default: the highest that all brokers support.
   # Set it to the value of status.metadataVersion before an upgrade to keep a rollback possible.
-  # metadataVersion: 7
+  # metadataVersion: 16
 
   # Image of the brokers, if it is not the operator's default.
   image:
