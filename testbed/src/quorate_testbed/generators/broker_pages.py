@@ -159,6 +159,9 @@ run `quorate recover` with the version that wrote the data. |
 
 A cluster that is restored from a backup raises the level even if it is pinned.
 
+An ACL with an address range that was stored below level 11 matches no client. Create that ACL
+again.
+
 ## Kafka features
 Kafka's own features (KIP-584) are separate from the feature level. `kafka-features.sh` shows and
 changes their versions. A Kafka feature is enabled at its highest version by default.

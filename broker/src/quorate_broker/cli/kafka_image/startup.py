@@ -70,8 +70,8 @@ class Applied(msgspec.Struct, frozen=True):
     settings: dict[str, str] = {}
     users: frozenset[str] = frozenset()
     keeps_users: bool = True
-    """Whether a user of the cluster stays one if the variables now give it to single listeners. Up
-    to version 0.6.0, each user worked with PLAIN and with SCRAM, and clients may depend on that."""
+    """Whether a user of the cluster stays one if the variables now give it to single listeners.
+    A file without this field belongs to a volume whose clients may use SCRAM with such a user."""
 
 
 def translate(file: str | None, overrides: Sequence[str], kept: contextlib.ExitStack) -> plan.Plan:

@@ -311,7 +311,6 @@ class ChangeMirror(msgspec.Struct, Command[Done], frozen=True, tag="change-mirro
 
 
 DeletedTopicCommand = RestoreTopic | PurgeTopics
-"""The commands that require feature level 7."""
 
 
 class MorePartitions(msgspec.Struct, frozen=True):
@@ -556,7 +555,6 @@ SessionCommand = OpenSession | EndSession
 SecurityCommand = (
     CreateAcls | DeleteAcls | AlterClientQuotas | AlterCredentials | AlterUsers | SessionCommand
 )
-"""The commands that require at least feature level 5."""
 
 ClientCommand = (
     CreateTopics
