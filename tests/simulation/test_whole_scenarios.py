@@ -48,17 +48,37 @@ async def wait_for_sync(stage: Stage, index: int) -> None:
     await until(is_in_sync, "all replicas in sync", 10)
 
 
+async def write_behind_checkpoints(stage: Stage, *values: bytes) -> None:
+    """Writes the values until no replica has taken a checkpoint meanwhile, so that the next start
+    has to scan their batches."""
+
+    def read_checkpoints() -> list[bytes]:
+        replicas = stage.site.replicas(TOPIC).items()
+        return [
+            stage.machine(at).disk.content(f"{one.log.path}/checkpoint") for at, one in replicas
+        ]
+
+    async def write_all() -> bool:
+        before = read_checkpoints()
+        for value in values:
+            await write_everywhere(stage, value)
+        return read_checkpoints() == before
+
+    await write_everywhere(stage, b"first")
+    await until(write_all)
+
+
 async def check_records(stage: Stage) -> None:
     found = {one.offset: one.value for one in await stage.site.read(TOPIC)}
     stage.history.judge(TOPIC, {0: found}, {0: 0})
 
 
 def find_batch(stage: Stage, node_id: int, value: bytes) -> tuple[str, range]:
-    """Returns the segment with this value, and the positions of its batch."""
+    """Returns the only segment, and the positions of the last batch with this value."""
     disk, folder = stage.machine(node_id).disk, stage.site.replicas(TOPIC)[node_id].log.path
     (path,) = (one for one in disk.list_paths(folder) if one.endswith(".log"))
     content, at = disk.content(path), 0
-    while (end := at + batch.parse_header(content, at).size) <= content.index(value):
+    while (end := at + batch.parse_header(content, at).size) <= content.rindex(value):
         at = end
     return path, range(at, end)
 
@@ -87,10 +107,9 @@ async def test_a_broker_distrusts_the_logs_of_an_old_copy_of_its_disk(stage: Sta
 async def test_an_only_replica_is_not_cut_at_a_corrupt_batch_with_zeros(stage: Stage) -> None:
     site, machine = stage.site, stage.machine(1)
     await site.create(TOPIC)
-    for name in (b"earlier", b"later"):
-        await write_everywhere(stage, name + bytes(2_000))
+    await write_behind_checkpoints(stage, b"earlier" + bytes(2_000), b"later" + bytes(2_000))
     path, _ = find_batch(stage, 1, b"earlier")
-    at = machine.disk.content(path).index(b"earlier")
+    at = machine.disk.content(path).rindex(b"earlier")
     for _ in ("corrupt", "repair"):
         machine.kill()
         machine.disk.flip(path, at, 1)
@@ -104,7 +123,7 @@ async def test_an_only_replica_is_not_cut_at_a_corrupt_batch_with_zeros(stage: S
 async def test_a_follower_gets_an_acknowledged_batch_again_that_has_vanished(stage) -> None:
     site = stage.site
     await site.create(TOPIC)
-    await write_everywhere(stage, b"vanishing")
+    await write_behind_checkpoints(stage, b"vanishing")
     victim = stage.machine(site.leader(TOPIC) % 3 + 1)
     follower = site.replicas(TOPIC)[victim.node_id]
     path, positions = find_batch(stage, victim.node_id, b"vanishing")
