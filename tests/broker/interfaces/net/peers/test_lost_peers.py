@@ -19,7 +19,7 @@ import pytest
 from quorate_broker.core.raft.messages import Message, Peer
 from quorate_broker.interfaces.net.peers import dialer, mesh, rpc
 from quorate_broker.interfaces.net.peers.acceptor import HANDSHAKE_TIMEOUT_MS
-from quorate_broker.interfaces.net.peers.handshake import VERSION, Hello, Welcome
+from quorate_broker.interfaces.net.peers.handshake import VERSION, Hello, Introduction, Welcome
 from quorate_broker.interfaces.net.peers.lookup import Lookup
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.interfaces.net.peers.peer_connections import ALIVE_TIMEOUT_MS, IDLE_TIMEOUT_MS
@@ -117,9 +117,9 @@ class MeshHarness:
         line = Line(*await asyncio.open_connection("127.0.0.1", self.port))
         self.writers.append(line.writer)
         if greet:
-            line.send(
-                Kind.HELLO, Hello(VERSION, VERSION, "c1", 2, TWO.incarnation, purpose, self.boot)
-            )
+            me = "c1", 2, TWO.incarnation, purpose, self.boot
+            accepted = Introduction(is_established=True)
+            line.send(Kind.HELLO, Hello(VERSION, VERSION, *me, introduction=accepted))
             frame = await line.frame()
             assert frame is not None
             assert frame.kind is Kind.WELCOME

@@ -230,15 +230,10 @@ MESSAGES: list[tuple[str, Message]] = [(f"g{i}", Heartbeat(3, i)) for i in range
 
 
 def test_the_heartbeats_of_all_groups_to_one_broker_share_a_frame() -> None:
-    (frame,) = sent_by_one(2, MESSAGES)
+    (frame,) = sent_by_one(handshake.VERSION, MESSAGES)
     assert frame.kind is Kind.BEATS
     heads = msgspec.msgpack.decode(frame.head, type=list[RaftHead])
     assert [head.group for head in heads] == [group for group, _ in MESSAGES]
-
-
-def test_a_broker_of_the_first_version_gets_each_message_alone() -> None:
-    frames = sent_by_one(1, MESSAGES)
-    assert [frame.kind for frame in frames] == [Kind.RAFT] * 100
 
 
 async def test_messages_that_shared_a_frame_arrive_one_by_one_and_in_order() -> None:
