@@ -36,7 +36,6 @@ class Listeners:
             for listener in settings.listeners
         ]
         for each in self._servers:
-            each.lending = None if broker.data_path is None else broker.data_path.clients
             stack.push_async_callback(each.close)
         self._binding = tasks.create_task(self._bind_for_leaders(), name="bind listeners")
         stack.callback(self._binding.cancel)
@@ -55,11 +54,19 @@ class Listeners:
             return any(each.is_leader for each in partitions)
 
         await controller.changes.until(lambda: controller.caught_up and is_needed())
+        self._attach_data_path()
         for each in self._servers:
             await each.bind()
 
+    def _attach_data_path(self) -> None:
+        """Call this before a port is bound. The data path starts only when `level_gate` opens."""
+        data_path = self._broker.data_path
+        for each in self._servers:
+            each.lending = None if data_path is None else data_path.clients
+
     async def open(self, security: SecurityState) -> list[server.Server]:
         """Serve clients, and return the Kafka listeners. Raises OSError if a port is in use."""
+        self._attach_data_path()
         self._binding.cancel()
         _follow_limits(self._broker.parts, self._servers)
         for each in self._servers:
