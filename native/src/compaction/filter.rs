@@ -16,7 +16,6 @@ pub struct Rules {
     pub delete_retention_ms: i64,
     pub start_offset: i64,
     pub held_by_all: i64,
-    pub removes_aborts: bool,
 }
 
 impl Rules {
@@ -124,8 +123,7 @@ impl Filter {
         if self.remaining.remove(&entry.producer_id) {
             return Ok(Verdict::Keep);
         }
-        let is_removable = entry.is_marker(COMMIT, decode)
-            || (self.rules.removes_aborts && entry.is_marker(ABORT, decode));
+        let is_removable = entry.is_marker(COMMIT, decode) || entry.is_marker(ABORT, decode);
         if !is_removable {
             return Ok(Verdict::Keep);
         }

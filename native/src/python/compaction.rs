@@ -17,7 +17,6 @@ struct Rules {
     delete_retention_ms: i64,
     start_offset: i64,
     held_by_all: i64,
-    removes_aborts: bool,
 }
 
 #[pyclass]
@@ -41,7 +40,6 @@ impl Compactor {
             delete_retention_ms: rules.delete_retention_ms,
             start_offset: rules.start_offset,
             held_by_all: rules.held_by_all,
-            removes_aborts: rules.removes_aborts,
         };
         let core = compaction::Compactor::new(rules, clean_to, map_keys, max_producers);
         Self { core, decode }

@@ -90,9 +90,7 @@ def test_both_compactors_give_the_same_batches():
         source = random.Random(seed)
         data, keys = make_log(source), source.choice([3, 1_000, 1_000])
         for wall_ms in (2_000, 9_000):
-            rules = Rules(
-                wall_ms, 500, source.choice([0, 5]), source.choice([30, 1_000]), seed % 4 > 0
-            )
+            rules = Rules(wall_ms, 500, source.choice([0, 5]), source.choice([30, 1_000]))
             expected, state = compact(data, rules, keys, is_native=False)
             data, native_state = compact(data, rules, keys, is_native=True)
             assert (decompressed(data), native_state) == (decompressed(expected), state), seed

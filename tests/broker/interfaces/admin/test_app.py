@@ -452,7 +452,7 @@ def test_a_watch_answers_at_once_when_the_version_is_another_one() -> None:
             "config_version": 4,
             "config": {"num.partitions": "7", "of.the.future": "x"},
             "departed": [],
-            "departures": None,
+            "departures": [],
             "room": None,
             "flanking": [],
             "healthy": True,

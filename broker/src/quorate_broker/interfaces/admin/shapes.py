@@ -365,9 +365,7 @@ def watch(overview: Overview) -> responses.ClusterState:
     }
 
 
-def _departures(overview: Overview) -> list[responses.Departure] | None:
-    if overview.departures is None:
-        return None
+def _departures(overview: Overview) -> list[responses.Departure]:
     planned = sorted(overview.departures.items())
     return [{"node_id": node_id, "linger_ms": linger_ms} for node_id, linger_ms in planned]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -227,9 +227,8 @@ class Overview:
     """The number of leader changes of the metadata group, which is the number of its committed
     terms minus one."""
     members: tuple[BrokerInfo, ...]
-    departures: Mapping[int, int] | None = None
-    """The time to linger of each broker whose removal is announced, in milliseconds. It is None if
-    the feature level allows no announcements."""
+    departures: Mapping[int, int] = field(default_factory=dict)
+    """The time to linger of each broker whose removal is announced, in milliseconds."""
     room: Room | None = None
     departed: tuple[int, ...] = ()
     """Node ids of decommissioned brokers, which cannot join until they are recommissioned."""

@@ -240,7 +240,7 @@ def _find_drain_blockers(context: ReconcileContext, view: View) -> Iterator[Bloc
         elif finding:
             yield Blocked(Reason.DRAIN_STUCK, pod, finding.message)
         elif number in survey.members and frees_ids(context):
-            is_empty = number in (view.departures or ()) and not survey.replicas_left
+            is_empty = number in view.departures and not survey.replicas_left
             yield Blocked(Reason.KEEPING_ADDRESSES if is_empty else Reason.DRAINING, pod)
 
 

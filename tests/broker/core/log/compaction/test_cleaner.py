@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import msgspec
 import pytest
 
@@ -451,22 +449,19 @@ def test_a_transaction_that_ends_in_the_active_segment_stalls_nothing(
     assert bench.clean() is None
 
 
-@pytest.mark.parametrize("removes_aborts", [True, False])
-def test_the_marker_of_an_abort_goes_once_every_replica_has_it(
-    bench: Bench, removes_aborts: bool
-) -> None:
+def test_the_marker_of_an_abort_goes_once_every_replica_has_it(bench: Bench) -> None:
     producer = {"producer_id": 5, "producer_epoch": 0, "attributes": batch.TRANSACTIONAL}
-    policy, markers = dataclasses.replace(ALWAYS, removes_aborts=removes_aborts), []
+    markers = []
     for _ in range(3):
         bench.put(("a", "aborted"), **producer)
         markers.append(bench.end_transaction(5, ABORT))
     for wall_ms, held, gone in ((0, 99, 0), (999, 99, 0), (1_000, 2, 1), (1_000, 99, 2)):
         bench.put(("c", "1"))
         bench.seal()
-        bench.clean(policy, DAY + wall_ms, held)
+        bench.clean(ALWAYS, DAY + wall_ms, held)
         left = [header.base_offset for header in bench.batches() if header.is_control]
-        assert left == markers[gone * removes_aborts :]
-    assert bench.log.purge_mark[0] == (markers[1] + 1) * removes_aborts
+        assert left == markers[gone:]
+    assert bench.log.purge_mark[0] == markers[1] + 1
 
 
 def test_a_record_from_the_future_holds_up_no_cleaning(bench: Bench) -> None:

@@ -75,8 +75,6 @@ class CleanerPolicy:
     """The maximum number of bytes that one step writes, which also limits the extra disk space."""
     is_native: bool = False
     """Whether the native extension does the work for each batch and record."""
-    removes_aborts: bool = True
-    """Whether abort markers may be removed."""
 
     @property
     def has_deadline(self) -> bool:
@@ -133,9 +131,7 @@ def plan(  # noqa: PLR0913 - the last two arguments are optional
         return None
     # A tombstone or a marker goes only after a complete cleaning has removed what it stands for.
     purge_below = min(held_by_all, log.clean_to)
-    rules = Rules(
-        wall_ms, policy.delete_retention_ms, log.start_offset, purge_below, policy.removes_aborts
-    )
+    rules = Rules(wall_ms, policy.delete_retention_ms, log.start_offset, purge_below)
     later = _list_committed(log, len(region), max(clean_below, high_watermark))
     return Cleaning(log, policy, rules, _Work(list(zip(region, ends, strict=True)), later, purges))
 

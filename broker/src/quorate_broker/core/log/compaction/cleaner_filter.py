@@ -57,7 +57,6 @@ class Rules:
     """The log start offset."""
     held_by_all: int
     """Every replica of the group holds the log up to this offset."""
-    removes_aborts: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +104,7 @@ class Filter:
         if header.producer_id in self._remaining:
             self._remaining.remove(header.producer_id)
             return marker.data
-        if not (is_commit(marker) or (self._rules.removes_aborts and is_abort(marker))):
+        if not (is_commit(marker) or is_abort(marker)):
             return marker.data
         if self._is_past_horizon(header):
             self.purged_to = header.next_offset

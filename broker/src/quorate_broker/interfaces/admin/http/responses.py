@@ -277,7 +277,7 @@ class ClusterState(TypedDict):
     config_version: int
     config: dict[str, str]
     departed: list[int]
-    departures: list[Departure] | None
+    departures: list[Departure]
     room: Room | None
     flanking: list[FlankingNode]
     healthy: bool
