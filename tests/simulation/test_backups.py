@@ -15,7 +15,7 @@ from quorate_broker.features.backups.rules import formats
 from quorate_broker.features.backups.rules.cut import SCHEMAS_TOPIC
 from quorate_broker.features.backups.store import catalog
 from quorate_broker.features.backups.store.leases import StoreBusyError
-from quorate_testkit.broker.harnesses.virtual_site import until
+from quorate_testkit.broker.harnesses.virtual_site import advance, until
 from quorate_testkit.broker.simulation.backups import interference, mutations, probe
 from quorate_testkit.broker.simulation.backups.checks import Before
 from quorate_testkit.broker.simulation.backups.stage import (
@@ -85,11 +85,16 @@ async def test_a_cut_is_repeated_if_a_commit_could_not_wait(stage: BackupStage) 
 @catches({mutations.a_new_coordinator_is_ignored: PARTIAL})
 @on_stage(BackupStage, brokers=2)
 async def test_a_cut_is_repeated_if_the_coordinator_has_changed(stage: BackupStage) -> None:
+    def is_known_everywhere() -> bool:
+        leader = stage.site.leader(TRANSACTIONS_TOPIC)
+        group = stage.site.replicas(TRANSACTIONS_TOPIC)[leader].group
+        return all(one.parts.leaders.get(group).leader_id == leader for one in stage.site.machines)
+
     async def move_coordinator(producer) -> None:
         old = stage.site.leader(TRANSACTIONS_TOPIC)
         stage.probe.on_leader(TRANSACTIONS_TOPIC, lambda one: one.transfer_leadership(None))
         await until(lambda: stage.site.leader(TRANSACTIONS_TOPIC) not in (0, old))
-        await asyncio.sleep(0.1)
+        await until(is_known_everywhere)
         producer._coordinators.clear()
 
     await commit_in_cut(stage, within_s=1.5, before=move_coordinator)
@@ -103,7 +108,7 @@ async def test_a_cut_waits_for_the_last_marker_of_a_commit(stage: BackupStage) -
     end = slow.end_transaction
 
     async def end_later(*arguments: object) -> object:
-        await asyncio.sleep(0.6)
+        await advance(0.6)
         return await end(*arguments)
 
     with mock.patch.object(slow, "end_transaction", end_later):
@@ -268,7 +273,7 @@ async def test_a_deletion_takes_no_object_from_a_running_backup(stage: BackupSta
     await stage.write(TOPIC, b"reused")
     async for _ in stage.steps("older"):
         pass
-    await asyncio.sleep(1)
+    await until(lambda: not any(key.startswith("leases/") for key in store.objects), "no lease")
 
     async def put_after_deletion(key: str, *pieces: bytes) -> None:
         if key == formats.manifest_key("incremental"):

@@ -10,6 +10,7 @@ from quorate_broker.features.registry import service
 from quorate_broker.features.registry.topic.log_leader import LogLeader
 from quorate_broker.runtime.maintenance.log_maintenance import compaction
 from quorate_broker.shared.errors import ErrorCode, KafkaError
+from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.broker.simulation.batch import run_twice
 from quorate_testkit.broker.simulation.layers import REGISTRY
 from quorate_testkit.broker.simulation.registry import mutations
@@ -46,10 +47,7 @@ class Registry(Stage):
         await self.site.create(SCHEMAS_TOPIC, **TOPIC_CONFIG)
         self.clients = Clients(self.site.cluster, self.site.machines)
         await self.clients.register("first")
-        await self.let_leases_end()
-
-    async def let_leases_end(self) -> None:
-        await asyncio.sleep(2 * service.LEASE_MS / 1000)
+        await advance(2 * service.LEASE_MS / 1000)
 
 
 @catches({mutations.appends_ignore_the_position: TWICE})

@@ -150,13 +150,18 @@ async def test_a_leader_confirms_the_position_of_a_consumer(stage: Stage) -> Non
 @catches({mutations.consumers_do_not_learn_of_aborts: "K: b'txn"})
 @on_stage(Stage)
 async def test_no_consumer_gets_an_aborted_record(stage: Stage) -> None:
-    await stage.site.create(TRANSACTIONAL, PARTITIONS)
+    site = stage.site
+    await site.create(TRANSACTIONAL, PARTITIONS)
     ledger = Ledger()
     producer = stage.add_client(TransactionalProducer, "txn", ledger=ledger, version=1)
     for committed in (False, True):
         await producer.begin([0])
         await producer.end(committed)
-    await asyncio.sleep(0.1)
+
+    async def is_stable() -> bool:
+        return await site.bounds(TRANSACTIONAL, committed=True) == await site.bounds(TRANSACTIONAL)
+
+    await until(is_stable, "the markers")
     found = await stage.add_client(CommittedReader, "reader", ledger=ledger).read_all()
     ledger.judge_values(found)
 
