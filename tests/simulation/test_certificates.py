@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime
-from typing import Any
 
 import pytest
 
-from quorate_operator.plan.certificates import issuance, rotation
-from quorate_operator.runtime.cluster.certificates import CertificateIssuer
-from quorate_testkit.operator.certificate_simulation import NAMES, simulate
+from quorate_testkit.operator.certificate_simulation import NAMES, OVERLAP, World, simulate
+from quorate_testkit.operator.simulation import certificate_mutations as mutations
+from quorate_testkit.scenarios import SEED, catches
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -32,24 +32,28 @@ def test_a_lost_ca_is_replaced_without_breaking_a_connection(lost: str, seed: in
     assert world.is_settled
 
 
-async def nobody(*_: Any) -> tuple[str, ...]:
-    return ()
+def rotate_with_late(event: str, late_round: datetime.timedelta = OVERLAP / 3) -> None:
+    world = World(SEED)
+    asyncio.run(world.run_in_rounds(event, late_round))
+    assert not world.breach, world.breach
+    assert world.is_settled
 
 
-@pytest.mark.parametrize(
-    ("first_seed", "place", "name", "instead"),
-    [
-        (0, rotation, "find_unconfirmed", lambda *_: ()),
-        (10, issuance, "is_published", lambda *_: True),
-        (16, CertificateIssuer, "_find_late_users", nobody),
-        (0, issuance, "find_overlap", lambda *_: datetime.timedelta()),
-    ],
-    ids=["brokers", "config map", "users", "time"],
-)
-@pytest.mark.quick
-def test_without_any_one_of_the_confirmations_connections_break(
-    first_seed: int, place: Any, name: str, instead: Any, monkeypatch: pytest.MonkeyPatch
-):
-    """`first_seed`: the one that was found to show it soonest."""
-    monkeypatch.setattr(place, name, instead)
-    assert any(simulate(first_seed + more).breach for more in range(30))
+@catches({mutations.brokers_are_not_awaited: "refuses"}, pytest.mark.quick)
+def test_a_rotation_waits_for_the_brokers():
+    rotate_with_late("restart")
+
+
+@catches({mutations.the_config_map_is_not_awaited: "client 1 refuses"}, pytest.mark.quick)
+def test_a_rotation_waits_for_the_config_map():
+    rotate_with_late("config map")
+
+
+@catches({mutations.users_are_not_awaited: "client 0"}, pytest.mark.quick)
+def test_a_rotation_waits_for_the_secrets_of_users():
+    rotate_with_late("users")
+
+
+@catches({mutations.clients_get_no_time: "refuses"}, pytest.mark.quick)
+def test_a_rotation_waits_for_the_clients_to_reload():
+    rotate_with_late("client", datetime.timedelta(hours=1))

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import collections
-import itertools
 
 import pytest
 
-from quorate_testkit.operator.simulation import user_mutations, world
+from quorate_testkit.operator.simulation import user_mutations, users, world
 from quorate_testkit.operator.simulation.batch import WANTED_WITH_USERS
+from quorate_testkit.operator.simulation.cluster import NAMESPACE
+from quorate_testkit.operator.simulation.scripts import in_world
+from quorate_testkit.operator.simulation.user_laws import LATE_S
+from quorate_testkit.operator.simulation.world import ANEW_S, PASSWORD_S, World
+from quorate_testkit.scenarios import catches
 
 SEEDS = 16
 MANY = 2_000
 SLICE = 200
-PINNED = {"no_retry": 4}
-"""The seed that catches a mutation, if that is not 1. If it no longer does, others are tried."""
 
 seen: collections.Counter[str] = collections.Counter()
 
@@ -32,13 +35,59 @@ def test_every_action_occurred():
     assert WANTED_WITH_USERS - seen.keys() == set()
 
 
-@pytest.mark.quick
-@pytest.mark.parametrize("name", user_mutations.MUTATIONS)
-def test_a_safeguard_that_is_taken_away_breaks_its_law(name, monkeypatch):
-    mutation = user_mutations.MUTATIONS[name]
-    mutation.apply(monkeypatch)
-    seeds = itertools.chain([PINNED.get(name, 1)], range(MANY))
-    assert any(mutation.breach in world.run_with_users(one, mutation.deeds).breach for one in seeds)
+async def declare_a_user(world: World) -> None:
+    assert users.declares_a_user(world.user_actions)
+    await asyncio.sleep(ANEW_S)
+
+
+@catches({user_mutations.no_adoption: "nobody asked"}, pytest.mark.quick)
+@in_world(users=True)
+async def test_a_restored_user_keeps_its_password(world: World) -> None:
+    await declare_a_user(world)
+    await asyncio.sleep(LATE_S)
+    assert users.restores_a_user(world.user_actions)
+    await asyncio.sleep(ANEW_S)
+
+
+@catches({user_mutations.no_revocation: "keep their access"}, pytest.mark.quick)
+@in_world(users=True)
+async def test_a_user_that_is_deleted_without_its_finalizer_loses_its_access(world: World) -> None:
+    await declare_a_user(world)
+    assert users.deletes_a_user_and_its_finalizer(world.user_actions)
+
+
+@catches({user_mutations.everybody_is_managed: "no resource has ever declared"}, pytest.mark.quick)
+@in_world(users=True)
+async def test_a_user_that_others_have_created_is_left_alone(world: World) -> None:
+    world.brokers.users.put(users.OF_TOOLS, users.BY_HAND)
+    await declare_a_user(world)
+
+
+@catches({user_mutations.failed_lists_are_empty: "was deleted, which"}, pytest.mark.quick)
+@in_world(users=True)
+async def test_a_failed_list_revokes_nothing(world: World) -> None:
+    await declare_a_user(world)
+    users.breaks_the_lists_of_users_or_repairs_them(world.user_actions)
+    for operator in world.operators:  # the next one has no index of the resources
+        operator.kill()
+    await asyncio.sleep(2 * ANEW_S)
+
+
+@catches({user_mutations.no_retry: "no rest"}, pytest.mark.quick)
+@in_world(users=True)
+async def test_a_secret_is_created_once_the_quota_allows_it(world: World) -> None:
+    world.cluster.store.full.add(("secrets", NAMESPACE))
+    await declare_a_user(world)
+
+
+@catches({user_mutations.no_watch: "another password than its Secret"}, pytest.mark.quick)
+@in_world(users=True)
+async def test_a_new_password_takes_effect_at_once(world: World) -> None:
+    await declare_a_user(world)
+    for _ in range(2):  # a periodic list may come in time for one of them
+        assert users.writes_another_password(world.user_actions)
+        await asyncio.sleep(PASSWORD_S)
+        assert not world.unfinished(), world.unfinished()
 
 
 @pytest.mark.full

@@ -8,12 +8,11 @@ from unittest import mock
 import pytest
 
 from quorate_broker import features
-from quorate_broker.core.partition import log_start
-from quorate_broker.core.partition.replica_state import ReplicaState
 from quorate_broker.features.registry import encoding
 from quorate_broker.features.registry.errors import Code, RegistryError
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.simulation import layers
+from quorate_testkit.broker.simulation import mutations as core_mutations
 from quorate_testkit.broker.simulation.administration import audited_tasks, data_tasks
 from quorate_testkit.broker.simulation.administration import run as administration
 from quorate_testkit.broker.simulation.administration.administrator import Administrator
@@ -31,9 +30,9 @@ from quorate_testkit.broker.simulation.laws.books import DEBITS
 from quorate_testkit.broker.simulation.laws.law import NO_BROKER_SERVES, Law
 from quorate_testkit.broker.simulation.lost_files import harms
 from quorate_testkit.broker.simulation.lost_files import run as lost_files
+from quorate_testkit.broker.simulation.partition_stage import PartitionStage, running
 from quorate_testkit.scenarios import SEED, catches, play
 
-SEEDS = range(12)
 TORN = "is torn, and it was committed"
 
 
@@ -122,28 +121,25 @@ def test_a_single_broker_with_harmed_files_is_audited_if_it_serves(harm, kind, s
     assert (NO_BROKER_SERVES not in outcome.seen) == serves
 
 
-def is_caught_in_a_partition(words: str) -> bool:
-    return layers.LAYERS["core"].catches(SEEDS, words)
-
-
-def test_a_partition_that_hides_an_acknowledged_record_is_caught(monkeypatch) -> None:
-    monkeypatch.setattr(ReplicaState, "high_watermark", ReplicaState.start_offset)
-    assert is_caught_in_a_partition("L1: the acknowledged batches")
-
-
-@pytest.mark.parametrize(
-    ("name", "wrong"),
-    [("aborted_transactions", lambda *_: []), ("last_stable_offset", ReplicaState.high_watermark)],
+@catches(
+    {
+        core_mutations.acknowledged_records_are_hidden: "L1: the acknowledged batches",
+        core_mutations.aborted_transactions_are_not_listed: "L2: consumers get",
+        core_mutations.open_transactions_count_as_stable: "L2: consumers get",
+    }
 )
-def test_a_partition_that_shows_an_uncommitted_record_is_caught(name, wrong, monkeypatch) -> None:
-    monkeypatch.setattr(ReplicaState, name, wrong)
-    assert is_caught_in_a_partition("L2: consumers get")
+def test_a_single_partition_passes_its_audit() -> None:
+    with PartitionStage() as stage:
+        stage.audit()
 
 
-def test_a_trim_of_more_than_it_has_named_is_caught(monkeypatch) -> None:
-    delete = log_start.delete_before
-    monkeypatch.setattr(log_start, "delete_before", lambda log, _: delete(log, log.next_offset))
-    assert is_caught_in_a_partition("L4: no trim has named")
+@catches({core_mutations.a_trim_deletes_the_whole_log: "L4: no trim has named"})
+def test_a_trimmed_single_partition_passes_its_audit() -> None:
+    with PartitionStage() as stage:
+        stage.store()
+        running(stage.find_leader()).trim_before(1)
+        stage.store()
+        stage.audit()
 
 
 def combine(tasks=(data_tasks.rebalance,), features=(pairs.BACKUPS,)) -> Outcome:

@@ -1,66 +1,61 @@
 """Write caching on lent logs under all faults of the core layer, and that each rule is needed."""
 
-import itertools
-
 import pytest
-from msgspec import structs
 
-from quorate_broker.core.log.log import Log
-from quorate_broker.core.partition import loan_spec
-from quorate_broker.core.raft.messages import AppendReply
-from quorate_testkit.broker.simulation import lending_mutations, mutations
-from quorate_testkit.broker.simulation.batch import LENT_CACHING, run_lent_caching
-from quorate_testkit.broker.simulation.lending import LendingProcess
+from quorate_testkit.broker.simulation import lending_mutations
+from quorate_testkit.broker.simulation.batch import LENT_CACHING
+from quorate_testkit.broker.simulation.host import Host
+from quorate_testkit.broker.simulation.partition_stage import PartitionStage
+from quorate_testkit.scenarios import catches
 
 SEEDS = 30
+QUICK = pytest.mark.quick
 
 
 def test_seeds_with_write_caching_on_lent_logs_find_nothing():
     LENT_CACHING.check(range(SEEDS))
 
 
-def reported_entries_count_as_synced(patch):
-    original = Log.record_synced
-    patch.setattr(Log, "record_synced", lambda log, _: original(log, log.last_index))
-
-
-def early_replies_count_as_synced(patch):
-    def transmit(process, to, message):
-        if isinstance(message, AppendReply):
-            message = structs.replace(message, match=message.received)
-        original(process, to, message)
-
-    original = LendingProcess.transmit
-    patch.setattr(LendingProcess, "transmit", transmit)
-
-
-def python_writes_the_reported_entries_too(patch):
-    def take_job(log):
-        is_lent, log.is_lent = log.is_lent, False
-        job, log.is_lent = original(log), is_lent
-        return job
-
-    original = Log.take_job
-    patch.setattr(Log, "take_job", take_job)
-
-
-def loans_cache_without_the_setting(patch):
-    patch.setattr(loan_spec, "choose_flush_bytes", lambda _: 4_000)
-
-
-PINNED = {
-    reported_entries_count_as_synced: (17,),
-    early_replies_count_as_synced: (1,),
-    python_writes_the_reported_entries_too: (17,),
-    loans_cache_without_the_setting: (22,),
-    lending_mutations.reads_do_not_ask_the_borrower: (7,),
-}
+def report_a_cached_batch(stage: PartitionStage, leader: Host) -> None:
+    """Lets Python learn of a batch that the borrower has acknowledged, but has not synced."""
+    stage.write(leader)
+    stage.until(lambda: stage.seen["acknowledged natively from memory"], "the borrower's response")
+    stage.read(leader)
 
 
 @pytest.mark.needs("extension")
-@pytest.mark.parametrize("mutate", PINNED, ids=lambda mutate: mutate.__name__)
-@pytest.mark.quick
-def test_a_removed_rule_of_caching_loans_is_caught(mutate, monkeypatch):
-    seeds = itertools.chain(PINNED[mutate], range(mutations.MOST_SEEDS))
-    mutate(monkeypatch)
-    assert any(mutations.is_caught(run_lent_caching(seed)) for seed in seeds)
+@catches({lending_mutations.reported_entries_count_as_synced: "lost what it had synced"}, QUICK)
+def test_a_reported_batch_does_not_count_as_synced():
+    with PartitionStage(lends=True, flush_ms=100) as stage:
+        leader = stage.find_leader()
+        stage.slow_down(leader)
+        report_a_cached_batch(stage, leader)
+        stage.restart(leader)
+
+
+@pytest.mark.needs("extension")
+@catches({lending_mutations.python_writes_the_reported_entries_too: "must not decrease"}, QUICK)
+def test_no_job_of_python_competes_with_the_writes_of_the_borrower():
+    with PartitionStage(lends=True, flush_ms=100) as stage:
+        leader = stage.find_leader()
+        stage.slow_down(leader)
+        report_a_cached_batch(stage, leader)
+        stage.heal()  # the borrower's next writes overtake any job that Python has begun
+        for _ in range(5):
+            stage.store()
+
+
+@pytest.mark.needs("extension")
+@catches({lending_mutations.early_replies_count_as_synced: "on too few disks"}, QUICK)
+def test_a_cached_batch_is_not_committed_while_only_one_disk_has_it():
+    with PartitionStage(lends=True, flush_ms=100) as stage:
+        leader, slow, _ = stage.list_roles()
+        stage.slow_down(leader, slow)
+        stage.store()
+
+
+@pytest.mark.needs("extension")
+@catches({lending_mutations.loans_cache_without_the_setting: "on too few disks"}, QUICK)
+def test_a_loan_caches_nothing_without_the_setting():
+    with PartitionStage(lends=True) as stage:
+        stage.store()

@@ -1,75 +1,196 @@
-"""The operator's simulation can fail: each safeguard, switched off, is caught.
+"""The operator's simulation can fail: each safeguard has a scenario that fails without it."""
 
-The pinned seeds are tried first. A change of the code may change what they meet; then others are
-tried, up to 1,000. In that case pin the seeds that catch it now.
-"""
-
-from __future__ import annotations
-
-import itertools
+import asyncio
 
 import pytest
 
-from quorate_testkit.operator.simulation import world
-from quorate_testkit.operator.simulation.mutations import (
-    MOST_SEEDS,
-    MUTATIONS,
-    no_preconditions,
-    no_priority_for_down_brokers,
-)
+from quorate_operator.clients.kube import Preconditions
+from quorate_testkit.operator.simulation import mutations, pools
+from quorate_testkit.operator.simulation.cluster import NAMESPACE, ZONE, is_ready, now_s
+from quorate_testkit.operator.simulation.scripts import in_world, until
 from quorate_testkit.operator.simulation.stories import STORIES, run_story
+from quorate_testkit.operator.simulation.watching import Watch
+from quorate_testkit.operator.simulation.world import CALM_S, World
+from quorate_testkit.scenarios import catches
 
-PINNED: dict[str, tuple[int, ...]] = {
-    "no_restart_safety": (2, 3, 5),
-    "leader_not_last": (2, 3, 4),
-    "no_term_check": (12,),
-    "no_drain": (2, 4, 5),
-    "no_drain_of_removed_pools": (0, 1, 2),
-    "no_autoscaler_handover": (0, 1, 2),
-    "no_last_copy_check": (1,),
-    "no_node_loss_check": (22, 28, 35),
-    "statefulset_owns_volumes": (2, 4, 5),
-    "no_reconcile_on_event": (3,),
-    "no_resync": (27,),
-    "no_deletion_detection": (18,),
-    "no_requeue": (51,),
-    "no_endless_retries": (3, 5),
-    "no_namespace_isolation": (6, 5),
-    "no_webhook_detection": (1, 2, 3),
-    "no_ownership_check": (0, 1, 2),
-    "no_approval_expiry": (2, 4, 5),
-}
-
-LATE_S = (28, 24, 20, 32, 36, 40)
-"""Delays of a write, so that it arrives during the restart of another broker."""
-CAUGHT = (22, 28.0)
+QUICK = pytest.mark.quick
+A_WHILE_S = 120.0
+SERVICE = "orders-bootstrap"
 
 
-@pytest.mark.quick
-@pytest.mark.parametrize("name", PINNED)
-def test_a_safeguard_that_is_taken_away_is_missed(name, monkeypatch):
-    mutation = MUTATIONS[name]
-    mutation.apply(monkeypatch)
-    seeds = itertools.chain(PINNED[name], range(MOST_SEEDS))
-    assert any(world.run(seed, mutation.deeds).breach for seed in seeds)
+def read_status(world: World) -> dict:
+    return world.user_actions.resource["status"]
 
 
-@pytest.mark.quick
-def test_writes_without_a_resource_version_take_down_a_second_broker(monkeypatch):
-    no_preconditions(monkeypatch)
-    effects = run_story(STORIES["roll"]).effects
-    others = ((k, float(seconds)) for seconds in LATE_S for k in range(1, effects + 1))
-    lates = itertools.chain([CAUGHT], others)
-    assert any(run_story(STORIES["roll"], late=late).breach for late in lates)
+def find_follower(world: World) -> int:
+    return min(world.brokers.members.keys() - {world.brokers.leader})
 
 
-@pytest.mark.quick
-def test_without_precedence_a_lost_node_is_never_replaced(monkeypatch):
-    no_priority_for_down_brokers(monkeypatch)
-    assert "no rest" in run_story(STORIES["lost_node"]).breach
+def list_watches(world: World) -> list[Watch]:
+    return [watch for one in world.operators if one.watches for watch in one.watches.every()]
 
 
-@pytest.mark.parametrize("name", PINNED)
-def test_with_the_safeguard_the_same_seed_finds_nothing(name):
-    seed = PINNED[name][0]
-    assert world.run(seed, MUTATIONS[name].deeds).breach == ""
+def silence_watches(world: World) -> None:
+    for watch in list_watches(world):
+        watch.is_dead = True
+
+
+def tell(story: str) -> None:
+    breach = run_story(STORIES[story]).breach
+    assert not breach, breach
+
+
+@catches({mutations.no_restart_safety: "were seen to be down"}, QUICK)
+@in_world(pool=2)
+async def test_no_broker_is_restarted_while_one_of_another_pool_is_down(world: World) -> None:
+    world.brokers.crash(find_follower(world), 2 * A_WHILE_S)
+    await asyncio.sleep(A_WHILE_S)
+    world.user_actions.edit(
+        pools=[pools.build("fast", 2) | {"resources": {"requests": {"cpu": "2"}}}]
+    )
+
+
+@catches({mutations.leader_not_last: "although it led"}, QUICK)
+def test_the_leader_hands_over_before_its_restart() -> None:
+    tell("upgrade")
+
+
+@catches({mutations.no_term_check: "status went from"}, QUICK)
+@in_world()
+async def test_a_deposed_leader_does_not_return_to_the_status(world: World) -> None:
+    deposed = world.brokers.leader
+    world.brokers.cut(deposed, off=True)
+    await until(lambda: read_status(world).get("leader", {}).get("nodeId", deposed) != deposed)
+    for other in world.brokers.members.keys() - {deposed}:
+        world.brokers.crash(other, A_WHILE_S)
+    await asyncio.sleep(A_WHILE_S)
+
+
+@catches({mutations.no_drain: "was removed for good"}, QUICK)
+def test_a_surplus_broker_is_drained_before_it_is_removed() -> None:
+    tell("scale_in")
+
+
+@catches({mutations.no_drain_of_removed_pools: "removed with its StatefulSet"}, QUICK)
+@in_world(pool=2, copies=(5,))
+async def test_a_pool_is_drained_before_it_is_removed(world: World) -> None:
+    world.user_actions.edit(replicas=0, pools=[pools.build("large", 5)])
+
+
+@catches({mutations.no_autoscaler_handover: "under an autoscaler"}, QUICK)
+def test_an_autoscaler_takes_over_the_present_number_of_nodes() -> None:
+    tell("autoscaler")
+
+
+@catches({mutations.no_last_copy_check: "with the only copy"}, QUICK)
+@in_world(copies=(1,))
+async def test_a_volume_with_the_only_copy_is_not_replaced(world: World) -> None:
+    assert world.user_actions.wants_other_volumes()
+
+
+@catches({mutations.no_node_loss_check: "deleted for no reason"}, QUICK)
+@in_world(copies=(3,), unbind_after="90s")
+async def test_a_pod_that_fits_on_no_node_keeps_its_volume(world: World) -> None:
+    assert world.user_actions.asks_for_too_much_memory()
+    await asyncio.sleep(2 * A_WHILE_S)
+
+
+@catches({mutations.statefulset_owns_volumes: "which went with"}, QUICK)
+def test_the_volumes_outlive_their_statefulset() -> None:
+    tell("set_deleted")
+
+
+@catches({mutations.no_reconcile_on_event: "no rest"}, QUICK)
+@in_world()
+async def test_an_edit_of_the_spec_is_carried_out(world: World) -> None:
+    world.user_actions.edit(replicas=4)
+
+
+@catches({mutations.no_resync: "no rest"}, QUICK)
+@in_world()
+async def test_an_edit_that_no_watch_delivers_is_carried_out(world: World) -> None:
+    silence_watches(world)
+    world.user_actions.edit(replicas=4)
+
+
+@catches({mutations.no_deletion_detection: "no rest"}, QUICK)
+@in_world()
+async def test_a_deletion_that_no_watch_delivers_is_repaired(world: World) -> None:
+    silence_watches(world)
+    world.cluster.remove("somebody", ("services", NAMESPACE, SERVICE))
+
+
+@catches({mutations.no_requeue: "no rest"}, QUICK)
+@in_world()
+async def test_a_zone_label_is_noticed_although_no_watch_covers_nodes(world: World) -> None:
+    for node in world.cluster.nodes.values():
+        world.cluster.label(node, zone=False)
+    world.user_actions.edit(rack={"topologyKey": ZONE})
+    await asyncio.sleep(A_WHILE_S)
+
+
+@catches({mutations.no_endless_retries: "ended"}, QUICK)
+@in_world()
+async def test_the_operator_outlasts_an_outage_of_the_api(world: World) -> None:
+    world.user_actions.answers_with_errors_for_long()
+    for watch in list_watches(world):
+        watch.gone()
+    await asyncio.sleep(A_WHILE_S)
+
+
+@catches({mutations.no_namespace_isolation: "no rest"}, QUICK)
+@in_world(two_namespaces=True)
+async def test_a_deleted_namespace_does_not_block_the_lists_of_another(world: World) -> None:
+    assert world.user_actions.deletes_a_namespace()
+    silence_watches(world)
+    world.user_actions.edit(replicas=4)
+
+
+@catches({mutations.no_webhook_detection: "rules refuse"}, QUICK)
+@in_world(admission="fixed")
+async def test_what_a_webhook_changes_is_not_reverted(world: World) -> None:
+    world.user_actions.edit(version="2.0")
+
+
+@catches({mutations.no_ownership_check: "was another tool's"}, QUICK)
+@in_world()
+async def test_an_object_of_another_tool_is_left_alone(world: World) -> None:
+    world.strangers.take("services", SERVICE)
+    await asyncio.sleep(A_WHILE_S)
+
+
+@catches({mutations.no_approval_expiry: "no rest"}, QUICK)
+@in_world(copies=(3,))
+async def test_the_consent_to_give_up_a_volume_is_removed_after_its_use(world: World) -> None:
+    world.brokers.crash(find_follower(world), A_WHILE_S)
+    await until(world.user_actions.gives_up_a_stuck_volume)
+
+
+@catches({mutations.no_priority_for_down_brokers: "no rest"}, QUICK)
+def test_a_broker_whose_node_is_lost_during_an_upgrade_is_replaced_first() -> None:
+    tell("lost_node")
+
+
+@catches({mutations.no_preconditions: "was taken down"}, QUICK)
+@in_world()
+async def test_a_late_deletion_does_not_take_down_a_second_broker(world: World) -> None:
+    (paused,) = (one for one in world.operators if one.watches)
+    delete = paused.api.delete
+
+    def is_ready_now(name: str) -> bool:
+        pod = world.cluster.find("pods", name)
+        return pod is not None and is_ready(pod)
+
+    async def delete_late(kind: str, namespace: str, name: str, *, only: Preconditions) -> None:
+        """Pauses until the other operator has restarted this pod and has taken down the next."""
+        if kind == "Pod":
+            paused.api.delete = delete
+            paused.life.paused_until_s = now_s() + CALM_S / 2
+            others = {f"orders-broker-{number}" for number in range(3)} - {name}
+            await until(lambda: is_ready_now(name) and not all(map(is_ready_now, others)))
+            paused.life.paused_until_s = 0.0
+            paused.api.may_write = lambda: True  # it has checked its lease before the pause
+        await delete(kind, namespace, name, only=only)
+
+    paused.api.delete = delete_late
+    world.user_actions.edit(version="2.0")

@@ -2,69 +2,14 @@
 
 import pytest
 
-from quorate_operator.plan.membership import advice, scaling
-from quorate_operator.plan.objects import revision_files
-from quorate_operator.plan.rollout import restart_safety
-from quorate_operator.plan.status import progress
-from quorate_operator.plan.status import stalls as rules
-from quorate_operator.plan.volumes import drained_claims, volumes
-from quorate_operator.runtime.cluster import executor
 from quorate_testkit.operator.simulation import pools, stalls
-from quorate_testkit.operator.simulation.user_actions import UserActions
+from quorate_testkit.operator.simulation import stall_mutations as mutations
+from quorate_testkit.operator.simulation.options import Options
+from quorate_testkit.operator.simulation.user_actions import Deed, UserActions
+from quorate_testkit.operator.simulation.world import World, play
+from quorate_testkit.scenarios import SEED, catches
 
 SHORT, MANY = 3, 40
-NO_REPLACEMENT = (rules, "_is_being_replaced", lambda *_: False)
-STORIES = {
-    "quota": ((stalls.exceeds_the_quota,), NO_REPLACEMENT, "converged by itself"),
-    "memory": ((UserActions.asks_for_too_much_memory,), NO_REPLACEMENT, "converged by itself"),
-    "scale_down": (
-        (stalls.shrinks_with_its_topics,),
-        (rules, "FACTOR_CHANGE_S", -1),
-        "converged by itself",
-    ),
-    "reassignment": (
-        (stalls.creates_an_unreplicated_topic, stalls.strands_a_broker, stalls.raises_the_factors),
-        (restart_safety, "_without_waiting_moves", lambda survey, _: survey),
-        "does not say what to do",
-    ),
-    "setting": ((stalls.misspells_a_setting,), (executor, "CONFIG_ADVICE", ""), "does not say"),
-    "expansion": (
-        (stalls.grows_fixed_volumes,),
-        (executor, "EXPANSION_ADVICE", ""),
-        "does not say",
-    ),
-    "growth": (
-        (stalls.fills_growing_disks,),
-        (rules, "_find_grown_pods", lambda *_: []),
-        "converged by itself",
-    ),
-    "fatal_setting": (
-        (stalls.sets_a_fatal_setting, stalls.restarts_a_container),
-        (revision_files, "separate", lambda _, desired, _render: desired),
-        "CrashLoopBackOff",
-    ),
-    "pool_class": (
-        (stalls.misspells_the_class_of_a_pool,),
-        (volumes, "find_unbound_claim", lambda *_: None),
-        "does not say",
-    ),
-    "small_pool": (
-        (stalls.moves_to_a_small_pool,),
-        (advice, "name_field", lambda _, field: f"spec.{field}"),
-        "does not say",
-    ),
-    "returning_pool": (
-        (stalls.brings_a_pool_back_with_another_class,),
-        (drained_claims, "find_blockers", lambda _: ()),
-        "does not say",
-    ),
-    "slow_pool": (
-        (stalls.delays_new_pods, pools.moves_to_a_new_pool),
-        (scaling, "find_joining_brokers", lambda _: []),
-        "converged by itself",
-    ),
-    "racks": ((stalls.asks_for_unknown_racks,), (progress, "_UNMET", ()), "is not Stalled"),
-}
 
 
 @pytest.mark.parametrize(
@@ -76,9 +21,72 @@ def test_a_cluster_is_stalled_exactly_while_it_needs_a_person(seed):
     assert not report.breach, "\n".join(report.lately)
 
 
-@pytest.mark.parametrize("name", STORIES)
-def test_the_law_holds_with_a_rule_and_is_broken_without_it(name, monkeypatch):
-    deeds, mutation, breach = STORIES[name]
-    assert stalls.run(0, deeds).breach == ""
-    monkeypatch.setattr(*mutation)
-    assert breach in stalls.run(0, deeds).breach
+def follow(*deeds: Deed) -> None:
+    world = World(SEED, Options(partitions=3, copies=(3,), nodes=6))
+    breach = play(world, stalls.Person(world).attend(deeds)).breach
+    assert not breach, breach
+
+
+@catches({mutations.replaced_pods_count_as_stalled: "converged by itself"})
+def test_a_corrected_quota_ends_the_stall():
+    follow(stalls.exceeds_the_quota)
+
+
+@catches({mutations.replaced_pods_count_as_stalled: "converged by itself"})
+def test_a_corrected_request_for_memory_ends_the_stall():
+    follow(UserActions.asks_for_too_much_memory)
+
+
+@catches({mutations.a_change_of_factors_gets_no_time: "converged by itself"})
+def test_a_cluster_that_shrinks_with_its_topics_is_not_stalled():
+    follow(stalls.shrinks_with_its_topics)
+
+
+@catches({mutations.waiting_moves_block_restarts: "does not say what to do"})
+def test_a_move_that_waits_for_a_stranded_broker_has_advice():
+    follow(stalls.creates_an_unreplicated_topic, stalls.strands_a_broker, stalls.raises_the_factors)
+
+
+@catches({mutations.a_refused_setting_gets_no_advice: "does not say"})
+def test_a_misspelled_setting_has_advice():
+    follow(stalls.misspells_a_setting)
+
+
+@catches({mutations.a_refused_expansion_gets_no_advice: "does not say"})
+def test_a_volume_that_cannot_grow_has_advice():
+    follow(stalls.grows_fixed_volumes)
+
+
+@catches({mutations.grown_volumes_are_overlooked: "converged by itself"})
+def test_a_full_disk_that_grows_is_not_stalled():
+    follow(stalls.fills_growing_disks)
+
+
+@catches({mutations.running_pods_get_the_new_file: "CrashLoopBackOff"})
+def test_a_restarted_container_does_not_get_a_fatal_setting():
+    follow(stalls.sets_a_fatal_setting, stalls.restarts_a_container)
+
+
+@catches({mutations.unbound_claims_are_overlooked: "does not say"})
+def test_a_misspelled_class_of_a_pool_has_advice():
+    follow(stalls.misspells_the_class_of_a_pool)
+
+
+@catches({mutations.advice_names_no_pool: "does not say"})
+def test_the_advice_for_a_small_pool_names_its_field():
+    follow(stalls.moves_to_a_small_pool)
+
+
+@catches({mutations.drained_claims_block_nothing: "does not say"})
+def test_a_pool_that_returns_with_another_class_has_advice():
+    follow(stalls.brings_a_pool_back_with_another_class)
+
+
+@catches({mutations.joining_brokers_are_overlooked: "converged by itself"})
+def test_a_move_to_a_pool_that_starts_slowly_is_not_stalled():
+    follow(stalls.delays_new_pods, pools.moves_to_a_new_pool)
+
+
+@catches({mutations.unmet_conditions_do_not_stall: "is not Stalled"})
+def test_unknown_racks_stall_the_cluster():
+    follow(stalls.asks_for_unknown_racks)

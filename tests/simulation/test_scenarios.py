@@ -10,17 +10,17 @@ import pytest
 
 from quorate_testkit.broker import simulation
 from quorate_testkit.broker.simulation.checkers import must
+from quorate_testkit.operator import simulation as operator_simulation
 from quorate_testkit.scenarios import Mutation, caught
 
 pytestmark = pytest.mark.quick
 
 
 def list_mutations() -> set[Mutation]:
-    """The public functions that take only a `patch`, in the packages of the layers."""
+    """The public functions that take only a `patch`, in the simulators of broker and operator."""
     found = set()
-    for layer in pkgutil.iter_modules(simulation.__path__, f"{simulation.__name__}."):
-        paths = importlib.import_module(layer.name).__path__ if layer.ispkg else []
-        for module in pkgutil.walk_packages(paths, f"{layer.name}."):
+    for package in (simulation, operator_simulation):
+        for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             members = inspect.getmembers(importlib.import_module(module.name), inspect.isfunction)
             found |= {one for name, one in members if name[0] != "_" and takes_only_patch(one)}
     return found

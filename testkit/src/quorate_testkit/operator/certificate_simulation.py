@@ -47,6 +47,10 @@ UNEVEN_EVENTS: Final = 120
 """After this many events, all events are equally likely, so that the rotation completes."""
 EVENTS_BEFORE_DECISION: Final = 15
 """The number of events between the loss of a CA's Secret and the request to replace the CA."""
+PAUSES: Final = tuple(datetime.timedelta(hours=hours) for hours in (0.0, 0.01, 1.0, 24.0))
+ROUND: Final = datetime.timedelta(days=2)
+LATE_ROUNDS: Final = 8
+MOST_ROUNDS: Final = 40
 PEM_END: Final = "-----END CERTIFICATE-----\n"
 
 
@@ -144,28 +148,58 @@ class World:
 
     async def run(self, events: int) -> None:
         """Rotates both CAs of a converged cluster, while the other events occur at random."""
-        while self._operator is None:
-            await self.run_pass()
-        self._write_config_map()
-        self._write_users()
-        for number in range(1, BROKERS + 1):
-            self._restart(number)
-        self._clients = [Client(has_secret=True), Client(has_secret=False)]
-        for client in self._clients:
-            self._refresh(client)
+        await self._converge()
         if self._lost:
             self.store.delete(("secrets", KEY.namespace, self._lost))
             for _ in range(EVENTS_BEFORE_DECISION):
                 await self._happen(self.random.choice(EVENTS))
-                self._pass_time()
+                self._pass_time(self.random.choice(PAUSES))
         self.annotations = {RENEW_CA_ANNOTATION: "1", RENEW_ANNOTATION: "1"}
         for number in range(events):
             if number == UNEVEN_EVENTS:
                 self._weights = [1.0 for _ in EVENTS]
             await self._happen(*self.random.choices(EVENTS, self._weights))
-            self._pass_time()
+            self._pass_time(self.random.choice(PAUSES))
             if self.breach or self.is_settled:
                 return
+
+    async def run_in_rounds(self, late: str, late_round: datetime.timedelta) -> None:
+        """Rotates both CAs with events in a fixed order. The first rounds omit the event `late`,
+        and each of them lasts for `late_round`."""
+        await self._converge()
+        self.annotations = {RENEW_CA_ANNOTATION: "1", RENEW_ANNOTATION: "1"}
+        for number in range(MOST_ROUNDS):
+            while not await self.run_pass():
+                pass
+            for event in ("config map", "users", "restart", "client"):
+                if event != late or number >= LATE_ROUNDS:
+                    self._happen_everywhere(event)
+            self._pass_time(late_round if number < LATE_ROUNDS else ROUND)
+            if self.breach or self.is_settled:
+                return
+
+    def _happen_everywhere(self, event: str) -> None:
+        match event:
+            case "config map":
+                self._write_config_map()
+            case "users":
+                self._write_users()
+            case "restart":
+                for number in range(1, BROKERS + 1):
+                    self._restart(number)
+            case "client":
+                for client in self._clients:
+                    self._refresh(client)
+        self.check(event)
+
+    async def _converge(self) -> None:
+        while self._operator is None:
+            await self.run_pass()
+        for event in ("config map", "users", "restart"):
+            self._happen_everywhere(event)
+        self._clients = [Client(has_secret=True), Client(has_secret=False)]
+        for client in self._clients:
+            self._refresh(client)
 
     async def _happen(self, event: str) -> None:
         number = self.random.randint(1, BROKERS)
@@ -190,16 +224,15 @@ class World:
         self._mounts[number] = self.files(NAMES.broker_certificates)
         self._loaded |= {(number, port): self._mounts[number] for port in PORTS}
 
-    def _pass_time(self) -> None:
+    def _pass_time(self, pause: datetime.timedelta) -> None:
         """Advances time to the next event. Clients that are due reload their files."""
-        hours = self.random.choice((0.0, 0.01, 1.0, 24.0))
-        self.now += datetime.timedelta(hours=hours)
+        self.now += pause
         for client in self._clients:
             if self.now - client.read >= OVERLAP - datetime.timedelta(days=1):
                 self._refresh(client)
 
-    async def run_pass(self) -> None:
-        """Runs one pass of a new operator."""
+    async def run_pass(self) -> bool:
+        """Runs one pass of a new operator. Returns False if the operator was killed."""
         issuer = CertificateIssuer(Kube(self), self._admin, self._keys)  # type: ignore[arg-type]
         self._admin.security = {
             NAMES.broker_pod(number): self._report(number) for number in self._mounts
@@ -208,9 +241,10 @@ class World:
             found = (await issuer.update(self._context())).observed.certificates
         except KilledError:
             self.log.append("killed")
-            return
+            return False
         if found is not None and found.operator is not None:
             self._operator = found
+        return True
 
     def _write_config_map(self) -> None:
         """Writes the CA ConfigMap, as a pass does after the Secrets if it gets that far."""

@@ -216,10 +216,6 @@ class Layer:
         assert not batch.unseen(self), f"never seen: {batch.unseen(self)}"
         return batch
 
-    def catches(self, seeds: Iterable[int], words: str) -> bool:
-        """Whether the last line of some seed's error has these words."""
-        return any(words in self.run(one, None).error.strip().rpartition("\n")[2] for one in seeds)
-
 
 def run_caching(seed: int, write_line: LineWriter | None = None) -> Outcome:
     """Runs one seed of the core layer with `write.caching=true`."""

@@ -12,6 +12,8 @@ import contextlib
 import errno
 import random
 from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import TypeVar
 
 from quorate_broker.core.log.append_journal import replay
 from quorate_broker.core.log.append_journal.journal import AppendJournal, JournalSettings
@@ -20,18 +22,22 @@ from quorate_testkit.broker.fakes.simdisk import PowerCutError, SimDisk
 from quorate_testkit.broker.simulation import journal_writer
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.journal_writer import ROOT, SimulatedWriter
+from quorate_testkit.scenarios import SEED
 
 _SEGMENTS = tuple(f"{ROOT}/groups/log-{number}/{0:020}.log" for number in range(3))
 _SETTINGS = JournalSettings(file_bytes=2_048, alignment=512, is_direct=False)
 _LIVES, _STEPS = 6, 30
+T = TypeVar("T")
 
 
 class JournalModel:
     """The run of one seed. `run` raises ViolationError if an invariant is violated."""
 
+    dice_type = random.Random
+
     def __init__(self, seed: int) -> None:
         self.seen: Counter[str] = Counter()
-        self._dice = random.Random(seed)
+        self._dice = self.dice_type(seed)
         self._disk = SimDisk(self._dice)
         self._acknowledged = dict.fromkeys(_SEGMENTS, b"")
         self._changing: tuple[str, int] | None = None
@@ -55,13 +61,19 @@ class JournalModel:
             disk.fault = disk.cut_power_after = None
             if loses_power:
                 disk.crash()
-            if loses_power and dice.random() < 0.05 and journal_writer.corrupt_block(disk, dice):
-                self.seen["corrupt journal found"] += 1
-                must(replay.read_journal(disk, ROOT).damage is not None, "corruption is not found")
+            if loses_power and dice.random() < 0.05 and self.check_corruption():
                 return
             self._replay()
             self._check()
             self._settle()
+
+    def check_corruption(self) -> bool:
+        """Corrupts a block, which must be found. Returns False if there are too few blocks."""
+        if not journal_writer.corrupt_block(self._disk, self._dice):
+            return False
+        self.seen["corrupt journal found"] += 1
+        must(replay.read_journal(self._disk, ROOT).damage is not None, "corruption is not found")
+        return True
 
     def _fail_some_syncs(self, operation: str, _: str) -> int | None:
         return errno.EIO if operation == "sync" and self._dice.random() < 0.03 else None
@@ -160,3 +172,77 @@ class JournalModel:
                 disk.truncate(handle, len(content))
                 disk.sync(handle)
             disk.sync_dir(folder)
+
+
+class _LeastDice(random.Random):
+    """Draws the least number: an append has one byte, a truncation keeps none, and a power cut
+    loses everything that was not synced."""
+
+    def randint(self, a: int, b: int) -> int:
+        return a
+
+    def choice(self, options: Sequence[T]) -> T:  # type: ignore[override]
+        return options[0]
+
+    def random(self) -> float:
+        """Exceeds the probability of a torn write, which could keep the byte."""
+        return 0.9
+
+
+class JournalStage(JournalModel):
+    """A running journal with one segment, on which a scenario causes each event itself."""
+
+    dice_type = _LeastDice
+
+    def __init__(self) -> None:
+        super().__init__(SEED)
+        self._path = _SEGMENTS[0]
+        self._writer = SimulatedWriter(self._disk, self.seen)
+        self.journal = AppendJournal(self._disk, ROOT, lambda _: None)
+        self.journal.start(self._writer, _SETTINGS, SEED)
+
+    def append(self) -> None:
+        self._append(self.journal, self._writer, self._path)
+        self._changing = None
+
+    def fill_a_file(self) -> None:
+        while not self.journal.has_full_file:
+            self.append()
+
+    def truncate(self) -> None:
+        self._truncate(self.journal, self._path)
+        self._changing = None
+
+    def begin_truncation(self, size: int) -> None:
+        """Truncates the segment, but does not sync it."""
+        self._changing = (self._path, size)
+        with opened(self.journal, self._path) as handle:
+            self.journal.truncate(handle, size)
+
+    def delete(self) -> None:
+        self._delete(self.journal, self._path)
+        self._changing = None
+
+    @contextlib.contextmanager
+    def failing_syncs(self) -> Iterator[None]:
+        """Fails the syncs of the segment. Such an error ends the block."""
+        self._disk.fault = lambda *call: errno.EIO if call == ("sync", self._path) else None
+        with contextlib.suppress(OSError):
+            yield
+        self._disk.fault = None
+
+    def interrupt_replay(self, changes: int) -> bool:
+        """Lets a replay make this many changes. Returns False if it needs no more."""
+        self._disk.crash()
+        self._disk.cut_power_after = changes
+        try:
+            journal_writer.restore(self._disk, replay.read_journal(self._disk, ROOT))
+        except PowerCutError:
+            return True
+        return False
+
+    def cut_power(self) -> None:
+        """Cuts the power, replays the journal, and checks the segments."""
+        self._disk.crash()
+        self._replay()
+        self._check()

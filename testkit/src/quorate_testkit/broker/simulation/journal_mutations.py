@@ -66,16 +66,3 @@ def a_failed_sync_is_ignored(patch: Patch) -> None:
 def the_newest_file_is_removed_first(patch: Patch) -> None:
     original = replay.remove_files
     patch.setattr(replay, "remove_files", lambda disk, paths: original(disk, paths[::-1]))
-
-
-ALL = (
-    a_block_is_acknowledged_before_its_sync,
-    the_journal_is_not_replayed,
-    a_file_is_reused_before_the_segments_are_synced,
-    a_segment_is_released_before_it_is_synced,
-    a_truncation_does_not_release_the_segment,
-    a_removal_does_not_release_the_segment,
-    corruption_is_taken_for_a_torn_write,
-    a_failed_sync_is_ignored,
-    the_newest_file_is_removed_first,
-)

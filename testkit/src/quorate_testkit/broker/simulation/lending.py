@@ -129,7 +129,7 @@ class LendingProcess(Process):
         # the garbage collector cannot see a cycle through the extension
         clock = weakref.proxy(host.clock)
         self.borrower = native.extension.Simulation(lambda: clock.monotonic_ms())
-        self._chance = world.dice.choice((0.0, 0.05, 1.0, 1.0, 1.0))
+        self.lend_chance = world.dice.choice((0.0, 0.05, 1.0, 1.0, 1.0))
         """The probability of lending when possible. A broker without the extension never lends."""
         self._links: dict[Peer, int] = {}
         self._requests: dict[int, tuple[int, bytes, Answer]] = {}
@@ -141,7 +141,7 @@ class LendingProcess(Process):
         self._acked_offset = 0
         self._seen_ms: dict[int, int] = {}
         self._unreachable_rounds = 0
-        self._report_chance = world.dice.choice((0.1, 1.0))
+        self.report_chance = world.dice.choice((0.1, 1.0))
         """The probability that a round sends reports that are not urgent. On a real broker this
         depends on the broker's other logs."""
         self._journal_writer = SimulatedWriter(host.disk, world.seen)
@@ -384,7 +384,7 @@ class LendingProcess(Process):
 
     def _lend(self) -> None:
         dice, log = self._world.dice, self.log
-        if self.is_closing or log.offer_loan() is None or dice.random() >= self._chance:
+        if self.is_closing or log.offer_loan() is None or dice.random() >= self.lend_chance:
             return
         if self._world.scheduler.now_us > self._world.options.chaos_us + 10 * _ROUND_US:
             return  # an idle group quiesces
@@ -419,7 +419,7 @@ class LendingProcess(Process):
         self.later(_ROUND_US, self._run_round)
         if (journal := self._host.appends) is not None and journal.has_full_file:
             self.later(self._host.sync_us(), functools.partial(self._reuse_journal_files, journal))
-        is_its_turn = self._world.dice.random() < self._report_chance
+        is_its_turn = self._world.dice.random() < self.report_chance
         self._apply(self.borrower.run_round(is_its_turn))
         self.drive()
 

@@ -1,8 +1,7 @@
 """Removes the rules of lending one by one: the simulator must detect each mutation.
 
-    python -m quorate_testkit.broker.simulation.mutations [NAME ...]
-
-prints the first seeds that detect each mutation. Next: `lending`.
+Their scenarios are in `test_lending.py` and `test_lent_caching.py` of `tests/simulation`.
+Next: `lending`.
 """
 
 from __future__ import annotations
@@ -14,6 +13,8 @@ from typing import TYPE_CHECKING
 
 from msgspec import structs
 
+from quorate_broker.core.log.jobs import Job
+from quorate_broker.core.log.log import Log
 from quorate_broker.core.partition import loan_spec
 from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.lending import Lender
@@ -22,6 +23,7 @@ from quorate_broker.core.raft import lending
 from quorate_broker.core.raft.lending import RaftLoan
 from quorate_broker.core.raft.messages import (
     Append,
+    AppendReply,
     Message,
     Peer,
     PreVote,
@@ -211,25 +213,30 @@ def follower_serves_what_it_has_synced(patch: Patch) -> None:
     patch.setattr(LendingProcess, "_read_natively", read)
 
 
-ALL: tuple[Callable[[Patch], None], ...] = (
-    leader_lends_before_its_own_term_is_committed,
-    no_recall_before_a_vote,
-    no_recall_before_a_campaign,
-    no_recall_before_a_new_term,
-    no_recall_before_a_truncation,
-    no_recall_before_a_change_of_members,
-    no_recall_before_a_transfer,
-    no_recall_before_the_start_moves,
-    borrower_goes_on_after_the_recall,
-    recall_drops_the_producers,
-    tables_are_read_without_their_summaries,
-    returned_waiters_are_acknowledged_at_once,
-    appends_carry_no_term,
-    appends_carry_no_previous_entry,
-    appends_carry_no_commit_index,
-    loan_never_expires,
-    reads_do_not_ask_the_borrower,
-    known_producers_are_taken_for_new_ones,
-    the_last_commit_index_is_not_sent,
-    follower_serves_what_it_has_synced,
-)
+def reported_entries_count_as_synced(patch: Patch) -> None:
+    original = Log.record_synced
+    patch.setattr(Log, "record_synced", lambda log, _: original(log, log.last_index))
+
+
+def early_replies_count_as_synced(patch: Patch) -> None:
+    def transmit(process: LendingProcess, to: Peer, message: Message) -> None:
+        if isinstance(message, AppendReply):
+            message = structs.replace(message, match=message.received)
+        original(process, to, message)
+
+    original = LendingProcess.transmit
+    patch.setattr(LendingProcess, "transmit", transmit)
+
+
+def python_writes_the_reported_entries_too(patch: Patch) -> None:
+    def take_job(log: Log) -> Job | None:
+        is_lent, log.is_lent = log.is_lent, False
+        job, log.is_lent = original(log), is_lent
+        return job
+
+    original = Log.take_job
+    patch.setattr(Log, "take_job", take_job)
+
+
+def loans_cache_without_the_setting(patch: Patch) -> None:
+    patch.setattr(loan_spec, "choose_flush_bytes", lambda _: 4_000)

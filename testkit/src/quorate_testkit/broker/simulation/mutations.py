@@ -1,15 +1,10 @@
 """Disables safety rules of the product one by one: the simulator must detect each mutation.
 
-    python -m quorate_testkit.broker.simulation.mutations [NAME ...]
-
-prints the first seeds that detect each mutation. A few of them are pinned in tests/simulation,
-since a change of the code changes what a seed encounters. The last mutations are bugs that the
-simulator found during development.
+Their scenarios are in `tests/simulation/test_mutations.py`.
 """
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Callable
 from typing import Protocol
@@ -20,9 +15,12 @@ from quorate_broker.core.log.log import Log
 from quorate_broker.core.log.recovery import scan
 from quorate_broker.core.log.segments import reader
 from quorate_broker.core.metadata.membership import quorum_loss
+from quorate_broker.core.partition import log_start
 from quorate_broker.core.partition.first_batches import FirstBatches
 from quorate_broker.core.partition.producers import ProducerTable, Written
 from quorate_broker.core.partition.replica import Replica
+from quorate_broker.core.partition.replica_state import ReplicaState
+from quorate_broker.core.partition.write_caching import FlushDelay
 from quorate_broker.core.raft import (
     changes,
     election,
@@ -39,13 +37,8 @@ from quorate_broker.core.raft.messages import Append, AppendReply, HardState, Me
 from quorate_broker.core.raft.state import Role, State
 from quorate_broker.core.wire import batch, ranges
 from quorate_broker.core.wire.batch import BatchHeader
-from quorate_testkit.broker.simulation import lending_mutations
-from quorate_testkit.broker.simulation.batch import Outcome, run_core, run_lending
 from quorate_testkit.broker.simulation.host import Host
 from quorate_testkit.broker.simulation.observed import JOURNAL_PATH
-
-MOST_SEEDS = 1_000
-_PINNED = 4
 
 
 class Patch(Protocol):
@@ -298,107 +291,29 @@ def log_that_begins_anew_takes_what_fits(patch: Patch) -> None:
     patch.setattr(following, "_finish_recovery", fill)
 
 
-RARE: tuple[Mutation, ...] = (
-    excluded_voter_never_campaigns,
-    voters_without_a_heartbeat_are_ready,
-    removed_replica_loses_its_vote,
-)
-"""Mutations that need several faults together. A transcript or a product test covers them."""
-CORE: tuple[Mutation, ...] = (
-    vote_is_said_before_it_is_on_disk,
-    older_terms_are_committed_by_counting,
-    any_log_is_good_enough_for_a_vote,
-    leader_serves_before_its_own_term_is_committed,
-    follower_acknowledges_before_its_sync,
-    leader_counts_itself_before_its_sync,
-    entries_are_written_before_their_term,
-    appends_of_older_terms_are_accepted,
-    sequence_numbers_are_not_checked,
-    producer_epochs_are_not_fenced,
-    unknown_producers_begin_with_any_batch,
-    what_was_refused_elsewhere_is_not_reckoned_with,
-    producers_do_not_roll_back,
-    checksums_are_not_checked,
-    checksums_are_not_checked_on_reads,
-    recovery_checks_no_checksums,
-    candidate_remembers_what_matched,
-    failed_replica_is_always_due,
-    emptied_disk_keeps_its_identity,
-    recovering_replicas_vote,
-    quarantine_drops_the_pair_of_voters,
-    one_of_many_votes_like_one_of_two,
-    any_survivor_goes_on_without_a_majority,
-    log_that_begins_anew_takes_what_fits,
-    late_appends_are_sent_again,
-    late_probes_are_sent_again,
-)
+def leader_acknowledges_what_only_it_has(patch: Patch) -> None:
+    def advance_received(state: State, leader: LeaderState) -> None:
+        leader.received_index = state.log.last_index
+
+    patch.setattr(leading, "advance_received", advance_received)
 
 
-_FORMER_NAMES = {
-    "older_leaders_are_heard": "appends_of_older_terms_are_accepted",
-    "one_of_two_forgets_that_it_was": "quarantine_drops_the_pair_of_voters",
-}
-"""Old names of mutations, which the command line still accepts."""
-_FOUND = re.compile(
-    r"^([\w.]+\.(Violation|Contradiction|LostCommit)Error|AssertionError)\b", re.MULTILINE
-)
+def cached_records_wait_for_ever(patch: Patch) -> None:
+    patch.setattr(FlushDelay, "is_due", lambda _, log, now_ms: log.has_urgent_work)
 
 
-def is_caught(outcome: Outcome) -> bool:
-    """Whether a checker or an assertion failed. A mutation that no longer fits the code raises
-    another error, which proves nothing."""
-    return _FOUND.search(outcome.error) is not None
+def acknowledged_records_are_hidden(patch: Patch) -> None:
+    patch.setattr(ReplicaState, "high_watermark", ReplicaState.start_offset)
 
 
-class _Undoing:
-    """A `Patch` that can be undone."""
-
-    def __init__(self) -> None:
-        self._before: list[tuple[object, str, object]] = []
-
-    def setattr(self, target: object, name: str, value: object) -> None:
-        self._before.append((target, name, getattr(target, name)))
-        setattr(target, name, value)
-
-    def undo(self) -> None:
-        for target, name, value in reversed(self._before):
-            setattr(target, name, value)
+def aborted_transactions_are_not_listed(patch: Patch) -> None:
+    patch.setattr(ReplicaState, "aborted_transactions", lambda *_: [])
 
 
-def catching_seeds(mutate: Mutation) -> list[tuple[int, str]]:
-    """Returns the first few seeds that detect the mutation, each with its error's last line."""
-    run = run_lending if mutate in lending_mutations.ALL else run_core
-    patch = _Undoing()
-    mutate(patch)
-    found: list[tuple[int, str]] = []
-    try:
-        for seed in range(MOST_SEEDS):
-            outcome = run(seed)
-            if is_caught(outcome):
-                found.append((seed, outcome.error.strip().rpartition("\n")[2]))
-            if len(found) == _PINNED:
-                break
-    finally:
-        patch.undo()
-    return found
+def open_transactions_count_as_stable(patch: Patch) -> None:
+    patch.setattr(ReplicaState, "last_stable_offset", ReplicaState.high_watermark)
 
 
-def main(names: list[str]) -> int:
-    """Returns the number of mutations that were not detected."""
-    missed = 0
-    chosen = {_FORMER_NAMES.get(name, name) for name in names}
-    for mutate in (*CORE, *lending_mutations.ALL):
-        if chosen and mutate.__name__ not in chosen:
-            continue
-        found = catching_seeds(mutate)
-        missed += not found
-        seeds = tuple(seed for seed, _ in found)
-        module = mutate.__module__.rpartition(".")[2].replace("__main__", "mutations")
-        sys.stdout.write(f"    {module}.{mutate.__name__}: {seeds},\n")
-        sys.stdout.write("".join(f"        # {seed}: {words[:150]}\n" for seed, words in found))
-        sys.stdout.flush()
-    return missed
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+def a_trim_deletes_the_whole_log(patch: Patch) -> None:
+    delete = log_start.delete_before
+    patch.setattr(log_start, "delete_before", lambda log, _: delete(log, log.next_offset))

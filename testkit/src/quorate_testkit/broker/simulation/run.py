@@ -22,6 +22,7 @@ from quorate_testkit.broker.simulation.faults import Faults
 from quorate_testkit.broker.simulation.host import Host
 from quorate_testkit.broker.simulation.laws.partition_auditor import PartitionAuditor
 from quorate_testkit.broker.simulation.network import Network
+from quorate_testkit.broker.simulation.options import Options
 from quorate_testkit.broker.simulation.process import Process
 from quorate_testkit.broker.simulation.report import LineWriter, Report, Trace
 from quorate_testkit.broker.simulation.world import World
@@ -40,6 +41,8 @@ _MOST_EVENTS = 400_000
 class Simulation:
     """The run of one seed in the core layer."""
 
+    dice_type = random.Random
+
     def __init__(
         self,
         seed: int,
@@ -48,12 +51,13 @@ class Simulation:
         lends: bool = False,
         journals: bool = False,
     ) -> None:
-        dice = random.Random(seed)
+        dice = self.dice_type(seed)
         drawn = drawing.draw(dice, random.Random(~seed))
         drawn = dataclasses.replace(drawn, reads_followers=flush_ms >= 0 or seed % 10 in (6, 7, 8))
-        self.options = dataclasses.replace(drawn, flush_ms=flush_ms, lends=lends, journals=journals)
+        drawn = dataclasses.replace(drawn, flush_ms=flush_ms, lends=lends, journals=journals)
         if lends and seed % 2:  # a loan ends with its segment
-            self.options = dataclasses.replace(self.options, segment_bytes=50 * drawn.segment_bytes)
+            drawn = dataclasses.replace(drawn, segment_bytes=50 * drawn.segment_bytes)
+        self.options = self._adjust(drawn)
         self.scheduler = Scheduler()
         self.seen: Counter[str] = Counter()
         self.checkers = Checkers()
@@ -85,6 +89,10 @@ class Simulation:
         ]
         self.controller = Controller(self.world)
         self.faults = Faults(self.world, self.controller)
+
+    def _adjust(self, drawn: Options) -> Options:
+        """Returns the options of the run. A subclass may prescribe some."""
+        return drawn
 
     def run(self) -> Report:
         for host in self.hosts:

@@ -1,16 +1,13 @@
 """Shows that the invariants work: each mutation disables one safeguard of the operator.
 
-A simulation without findings proves something only if it detects these mutations. Each mutation
-lists the actions that reveal it soonest and seeds that revealed it
-(`tests/simulation/test_operator_seeds.py` runs those first).
+A simulation without findings proves something only if it detects these mutations. Their scenarios
+are in `tests/simulation/test_operator_mutations.py`.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import datetime
-import random
-from collections.abc import Callable, Sequence
 from typing import Any, Final, Protocol
 
 from quorate_operator.clients.kube import KubeError, Preconditions
@@ -33,12 +30,9 @@ from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 from quorate_operator.runtime.watches import handlers
 from quorate_operator.runtime.watches.resync import Resync
 from quorate_testkit.operator.objects import Json, copied
-from quorate_testkit.operator.simulation import options, process, user_actions
+from quorate_testkit.operator.simulation import process
 from quorate_testkit.operator.simulation.api import Api
-from quorate_testkit.operator.simulation.pools import moves_to_a_new_pool
-from quorate_testkit.operator.simulation.user_actions import Deed, UserActions
 
-MOST_SEEDS: Final = 1000
 UTC: Final = datetime.UTC
 
 
@@ -48,18 +42,12 @@ class Patch(Protocol):
     def setattr(self, target: Any, name: str, value: Any) -> None: ...
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
-class Mutation:
-    apply: Callable[[Patch], None]
-    deeds: Sequence[Deed] = user_actions.DEEDS
-
-
-def _no_restart_safety(patch: Patch) -> None:
+def no_restart_safety(patch: Patch) -> None:
     """Brokers are restarted regardless of the state of the others."""
     patch.setattr(restart_safety, "restart_blockers", lambda *_: ())
 
 
-def _leader_not_last(patch: Patch) -> None:
+def leader_not_last(patch: Patch) -> None:
     """The leader is restarted like any other broker, without a leadership transfer."""
     before = rollout._restart_step
 
@@ -81,33 +69,33 @@ def _leader_not_last(patch: Patch) -> None:
     patch.setattr(rollout, "_restart_step", one)
 
 
-def _no_term_check(patch: Patch) -> None:
+def no_term_check(patch: Patch) -> None:
     """Every report of a leader is accepted, even one with an older term."""
     patch.setattr(leadership, "_is_plausible", lambda *_: True)
     patch.setattr(workers._Followers, "_without_stale_leader", lambda _, view: view)
 
 
-def _no_drain(patch: Patch) -> None:
+def no_drain(patch: Patch) -> None:
     """A broker that is to be removed counts as having left."""
     patch.setattr(size, "has_left", lambda *_: True)
 
 
-def _no_drain_of_removed_pools(patch: Patch) -> None:
+def no_drain_of_removed_pools(patch: Patch) -> None:
     """A pool's StatefulSet is deleted as soon as the pool leaves the spec."""
     patch.setattr(pools, "_is_finished", lambda context, pool: pool.name in context.removed_pools)
 
 
-def _no_autoscaler_handover(patch: Patch) -> None:
+def no_autoscaler_handover(patch: Patch) -> None:
     """The operator gives up ownership of `replicas`, which falls back to the API's default."""
     patch.setattr(children, "plan_autoscaler_handover", lambda *_: ())
 
 
-def _no_last_copy_check(patch: Patch) -> None:
+def no_last_copy_check(patch: Patch) -> None:
     """A volume is replaced even when it has the only copy of some data."""
     patch.setattr(volumes, "replacement_blockers", lambda *_: ())
 
 
-def _no_node_loss_check(patch: Patch) -> None:
+def no_node_loss_check(patch: Patch) -> None:
     """A pod that cannot be scheduled or terminated counts as one whose Kubernetes node is lost."""
     patch.setattr(volumes, "_is_unschedulable_anyway", lambda _: False)
     patch.setattr(
@@ -115,7 +103,7 @@ def _no_node_loss_check(patch: Patch) -> None:
     )
 
 
-def _statefulset_owns_volumes(patch: Patch) -> None:
+def statefulset_owns_volumes(patch: Patch) -> None:
     """Volumes that are to be deleted with the cluster are owned by its StatefulSet."""
     before = render.render
 
@@ -131,7 +119,7 @@ def _statefulset_owns_volumes(patch: Patch) -> None:
     patch.setattr(volume_owners, "plan_owners", lambda *_: ())
 
 
-def _no_reconcile_on_event(patch: Patch) -> None:
+def no_reconcile_on_event(patch: Patch) -> None:
     """Events of watches are recorded but trigger no pass, so that lists find no change either."""
     before = HealthMonitor.record_event
 
@@ -144,29 +132,29 @@ def _no_reconcile_on_event(patch: Patch) -> None:
     patch.setattr(HealthMonitor, "record_event", record_without_waking)
 
 
-def _no_resync(patch: Patch) -> None:
+def no_resync(patch: Patch) -> None:
     """Changes that no watch delivered are never detected."""
     patch.setattr(Resync, "_find_missed_changes", lambda *_: set())
 
 
-def _no_deletion_detection(patch: Patch) -> None:
+def no_deletion_detection(patch: Patch) -> None:
     """Lists no longer detect deleted objects."""
     patch.setattr(HealthMonitor, "_find_deleted", lambda *_: [])
 
 
-def _no_requeue(patch: Patch) -> None:
+def no_requeue(patch: Patch) -> None:
     """A cluster with a change in progress gets no further pass until an event arrives."""
     patch.setattr(subjects, "POLL_S", process.LIMITS.resync_s)
 
 
-def _no_endless_retries(patch: Patch) -> None:
+def no_endless_retries(patch: Patch) -> None:
     """kopf's default retry delays: after the last one it ends the operator."""
     patch.setattr(
         handlers.EndlessBackoff, "__iter__", lambda _: iter((1.0, 1.0, 2.0, 3.0, 5.0, 8.0))
     )
 
 
-def _no_namespace_isolation(patch: Patch) -> None:
+def no_namespace_isolation(patch: Patch) -> None:
     """A namespace that cannot be listed blocks all others."""
     before = Resync._list
 
@@ -179,33 +167,23 @@ def _no_namespace_isolation(patch: Patch) -> None:
     patch.setattr(Resync, "_list", listed)
 
 
-def _no_webhook_detection(patch: Patch) -> None:
+def no_webhook_detection(patch: Patch) -> None:
     """A field that an admission webhook changed counts as edited by a user, and is reverted."""
-    draw = options.draw
-
-    def with_webhook(dice: random.Random) -> options.Options:
-        return dataclasses.replace(draw(dice), admission="fixed")
-
-    patch.setattr(options, "draw", with_webhook)
     patch.setattr(children, "is_by_admission", lambda *_: False)
 
 
-def _no_ownership_check(patch: Patch) -> None:
+def no_ownership_check(patch: Patch) -> None:
     """Every object with a wanted name is treated as the cluster's own."""
     patch.setattr(ownership, "is_ours", lambda *_: True)
 
 
-def _no_approval_expiry(patch: Patch) -> None:
+def no_approval_expiry(patch: Patch) -> None:
     """A consent never expires."""
     patch.setattr(consents, "plan_removal", lambda _: ())
 
 
 def no_preconditions(patch: Patch) -> None:
-    """Writes have no precondition: they are applied to any newer state of the object.
-
-    `stories` reveals this mutation when an operator pauses between decision and write while another
-    one is active.
-    """
+    """Writes have no precondition: they are applied to any newer state of the object."""
     delete, merge = Api.delete, Api.merge
 
     async def any_delete(
@@ -224,62 +202,5 @@ def no_preconditions(patch: Patch) -> None:
 
 
 def no_priority_for_down_brokers(patch: Patch) -> None:
-    """A broker that is down waits for its turn to restart, and all others wait for it.
-
-    The story `lost_node` reveals this mutation, because there only a new volume can repair the
-    broker.
-    """
+    """A broker that is down waits for its turn to restart, and all others wait for it."""
     patch.setattr(rollout, "_can_restart_later", lambda *_: True)
-
-
-RESTARTS: Final = (
-    UserActions.changes_the_image,
-    UserActions.changes_the_configuration,
-    UserActions.crashes_a_broker,
-    UserActions.stops_an_operator_for_a_while,
-)
-STALE: Final = (
-    UserActions.cuts_a_broker_off,
-    UserActions.crashes_a_broker,
-    UserActions.crashes_a_broker,
-)
-SCALED: Final = (UserActions.changes_the_flanking, UserActions.leaves_the_flanking_to_an_autoscaler)
-MISSED_EVENTS: Final = (
-    UserActions.stalls_a_watch,
-    UserActions.ends_a_watch,
-    UserActions.deletes_a_child,
-    UserActions.edits_a_child,
-)
-UNSCHEDULABLE: Final = (
-    UserActions.asks_for_too_much_memory,
-    UserActions.stops_an_operator_for_a_while,
-)
-MISSING_ZONES: Final = (UserActions.asks_for_racks_or_not, UserActions.hides_a_zone)
-NAME_CONFLICTS: Final = (UserActions.takes_a_name, UserActions.changes_the_image)
-API_OUTAGES: Final = (UserActions.answers_with_errors_for_long, UserActions.deletes_a_namespace)
-DELETED_NAMESPACES: Final = (
-    UserActions.deletes_a_namespace,
-    UserActions.kills_an_operator,
-    UserActions.deletes_a_child,
-)
-APPROVALS: Final = (UserActions.gives_up_a_stuck_volume, UserActions.crashes_a_broker)
-MUTATIONS: Final = {
-    "no_restart_safety": Mutation(_no_restart_safety, RESTARTS),
-    "leader_not_last": Mutation(_leader_not_last, RESTARTS),
-    "no_term_check": Mutation(_no_term_check, STALE),
-    "no_drain": Mutation(_no_drain, (UserActions.changes_the_number,)),
-    "no_drain_of_removed_pools": Mutation(_no_drain_of_removed_pools, (moves_to_a_new_pool,)),
-    "no_autoscaler_handover": Mutation(_no_autoscaler_handover, SCALED),
-    "no_last_copy_check": Mutation(_no_last_copy_check, (UserActions.wants_other_volumes,)),
-    "no_node_loss_check": Mutation(_no_node_loss_check, UNSCHEDULABLE),
-    "statefulset_owns_volumes": Mutation(_statefulset_owns_volumes, (UserActions.deletes_the_set,)),
-    "no_reconcile_on_event": Mutation(_no_reconcile_on_event, MISSED_EVENTS),
-    "no_resync": Mutation(_no_resync, (*MISSED_EVENTS, UserActions.loses_a_watch)),
-    "no_deletion_detection": Mutation(_no_deletion_detection, (UserActions.deletes_a_child,)),
-    "no_requeue": Mutation(_no_requeue, MISSING_ZONES),
-    "no_endless_retries": Mutation(_no_endless_retries, API_OUTAGES),
-    "no_namespace_isolation": Mutation(_no_namespace_isolation, DELETED_NAMESPACES),
-    "no_webhook_detection": Mutation(_no_webhook_detection, RESTARTS),
-    "no_ownership_check": Mutation(_no_ownership_check, NAME_CONFLICTS),
-    "no_approval_expiry": Mutation(_no_approval_expiry, APPROVALS),
-}

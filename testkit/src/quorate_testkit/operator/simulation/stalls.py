@@ -360,19 +360,15 @@ class Person:
         self._world.cluster.label(self._world.cluster.nodes[node], zone=True)
 
 
-def run(
-    seed: int, deeds: Sequence[Deed] = (), write_line: Callable[[str], None] | None = None
-) -> Report:
-    """Runs one seed. If `deeds` is given, exactly those actions occur, in that order."""
+def run(seed: int, write_line: Callable[[str], None] | None = None) -> Report:
+    """Runs one seed."""
     dice = random.Random(f"stalls {seed}")
     options = Options(partitions=3, copies=dice.choice(((3,), (1, 3))), nodes=6)
     if seed % 5 == 4:
         options = dataclasses.replace(options, replicas=1, pool=2)
-    if not deeds:
-        drawn = dice.sample(DEEDS, dice.randint(1, 3))
-        if options.pool:
-            drawn.insert(dice.randint(0, len(drawn)), dice.choice(POOL_DEEDS))
-        deeds = drawn
+    deeds = dice.sample(DEEDS, dice.randint(1, 3))
+    if options.pool:
+        deeds.insert(dice.randint(0, len(deeds)), dice.choice(POOL_DEEDS))
     world = World(seed, options)
     world.write_line = write_line or world.write_line
     return play(world, Person(world).attend(deeds))

@@ -297,4 +297,4 @@ LATER: Final[tuple[Deed, ...]] = (
     UserActions.takes_a_name_near_pods,
     UserActions.takes_a_name_near_pods,
 )
-"""Actions that only every fifth seed draws, so that the other pinned seeds keep their runs."""
+"""Actions that only every fifth seed draws."""

@@ -136,9 +136,12 @@ class Watches:
             for watch in self._every.values():
                 group.create_task(watch.run())
 
+    def every(self) -> list[Watch]:
+        return list(self._every.values())
+
     def some(self, dice: random.Random) -> list[Watch]:
         """Returns one watch, or all of them, since they share a connection."""
-        every = list(self._every.values())
+        every = self.every()
         return every if dice.random() < 0.5 else [dice.choice(every)]
 
     def _happened(self, what: str, key: ObjectKey, found: Json) -> None:

@@ -407,17 +407,13 @@ def play(world: World, story: Coroutine[Any, Any, None]) -> Report:
     return world.report
 
 
-def run(
-    seed: int,
-    deeds: Sequence[Deed] = (),
-    write_line: Callable[[str], None] | None = None,
-) -> Report:
-    """Runs one seed from start to end. If `deeds` is given, only those actions occur."""
+def run(seed: int, write_line: Callable[[str], None] | None = None) -> Report:
+    """Runs one seed from start to end."""
     options = drawing.draw(random.Random(f"options {seed}"))
-    if not deeds and seed % 5 == 4:  # the other seeds keep the runs for which they are pinned
-        deeds = (*user_actions.DEEDS, *pools.DEEDS)
+    deeds = (*user_actions.DEEDS, *(user_actions.LATER if seed % 5 == 3 else ()))
+    if seed % 5 == 4:
+        deeds += pools.DEEDS
         options = dataclasses.replace(options, pool=2 * (seed % 2))
-    deeds = deeds or (*user_actions.DEEDS, *(user_actions.LATER if seed % 5 == 3 else ()))
     world = World(seed, options, deeds)
     world.write_line = write_line or world.write_line
     return play(world, world.storm_and_calm())
@@ -438,14 +434,10 @@ def run_with_topics(seed: int) -> Report:
     return play(world, world.storm_and_calm())
 
 
-def run_with_users(
-    seed: int,
-    deeds: Sequence[Deed] = users.DEEDS,
-    write_line: Callable[[str], None] | None = None,
-) -> Report:
+def run_with_users(seed: int, write_line: Callable[[str], None] | None = None) -> Report:
     """Runs one seed with BrokerUser resources."""
     options = drawing.draw(random.Random(f"options {seed}"))
     options = dataclasses.replace(options, users=True, admission="", half_an_hour=False)
-    world = World(seed, options, deeds)
+    world = World(seed, options, users.DEEDS)
     world.write_line = write_line or world.write_line
     return play(world, world.storm_and_calm())
