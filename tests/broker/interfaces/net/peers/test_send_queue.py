@@ -83,7 +83,7 @@ def test_only_the_topics_that_fill_the_budget_are_under_pressure():
         assert found == [expected, Pressure.NONE, Pressure.NONE]
 
 
-def test_an_older_broker_gets_whole_frames():
+def test_a_link_that_is_not_measured_yet_carries_whole_frames():
     link = Link(may_cut=False)
     link.add("t-0", bytes(5 * PIECE))
     assert rpc.parse(memoryview(b"".join(link.queue.take()))).kind is Kind.RAFT
