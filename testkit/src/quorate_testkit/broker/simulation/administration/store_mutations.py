@@ -18,7 +18,7 @@ from quorate_broker.features.tiering.service.ownership import StoreOwner
 from quorate_broker.features.tiering.service.service import TieredStorage
 from quorate_broker.features.tiering.store import garbage, rebuilding, unknown_objects
 from quorate_broker.runtime.maintenance import deleted_topics, dropped_records
-from quorate_broker.runtime.recovery import quorum_recovery
+from quorate_broker.runtime.recovery.recovery_steps import RecoverySteps
 from quorate_broker.shared.cluster_clock import ClusterClock
 
 if TYPE_CHECKING:
@@ -84,7 +84,7 @@ def uploads_are_not_confirmed(patch: Patch) -> None:
 
 
 def a_recovery_ignores_the_store(patch: Patch) -> None:
-    patch.setattr(quorum_recovery, "_find_remote_log", lambda *_: UNUSED)
+    patch.setattr(RecoverySteps, "_find_remote_log", lambda *_: UNUSED)
 
 
 def a_rebuild_trusts_one_listing(patch: Patch) -> None:

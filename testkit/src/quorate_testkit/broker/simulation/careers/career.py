@@ -186,7 +186,7 @@ class Career:
         source = f"--source {stage.address(KAFKA)} --topic {TEAM_TOPIC}"
         self._admin.demand(EAST, f"mirror create {TEAM} {source}")
         self._is_team_on_kafka = True
-        if is_pilot or self._dice.random() < 0.5:
+        if is_pilot or self.choices.chance("team_moves_first", 0.5):
             self._move_team()
         if is_pilot:
             self._note("pilot moved")
