@@ -140,4 +140,10 @@ def test_a_plan_names_every_topic_that_changes() -> None:
 @pytest.mark.full
 @catches({mutations.mirrors_take_all_topics: "outside its selection"})
 def test_a_mirror_leaves_the_topics_of_another_team_alone() -> None:
-    run_script("beside: move go_back", team_moves_first=False, days_pass=False)
+    run_script(
+        "beside: move go_back",
+        team_moves_first=False,
+        names_topics=False,
+        follows_before_move=True,
+        days_pass=False,
+    )

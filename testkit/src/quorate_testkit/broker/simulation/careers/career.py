@@ -271,7 +271,8 @@ class Career:
 
     def _name_topics(self) -> str:
         """Topics that are promoted by name leave the mirror open for the source's new topics."""
-        return self._dice.choice(("", "--topic " + ",".join(self.ledger.topics)))
+        names_topics = self.choices.pick("names_topics", (False, True))
+        return "--topic " + ",".join(self.ledger.topics) if names_topics else ""
 
     # -- steps of any follower
 
@@ -368,7 +369,7 @@ class Career:
 
     def move(self) -> None:
         self._work()
-        if self._dice.random() < 0.5:
+        if self.choices.chance("follows_before_move", 0.5):
             self._follow(EAST)
         self._promote(EAST, self._name_topics())
 
