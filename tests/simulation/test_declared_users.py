@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import collections
 
 import pytest
@@ -10,6 +9,7 @@ import pytest
 from quorate_testkit.operator.simulation import user_mutations, users, world
 from quorate_testkit.operator.simulation.batch import WANTED_WITH_USERS
 from quorate_testkit.operator.simulation.cluster import NAMESPACE
+from quorate_testkit.operator.simulation.loop import pass_time
 from quorate_testkit.operator.simulation.scripts import in_world
 from quorate_testkit.operator.simulation.user_laws import LATE_S
 from quorate_testkit.operator.simulation.world import ANEW_S, PASSWORD_S, World
@@ -37,16 +37,16 @@ def test_every_action_occurred():
 
 async def declare_a_user(world: World) -> None:
     assert users.declares_a_user(world.user_actions)
-    await asyncio.sleep(ANEW_S)
+    await pass_time(ANEW_S)
 
 
 @catches({user_mutations.no_adoption: "nobody asked"}, pytest.mark.quick)
 @in_world(users=True)
 async def test_a_restored_user_keeps_its_password(world: World) -> None:
     await declare_a_user(world)
-    await asyncio.sleep(LATE_S)
+    await pass_time(LATE_S)
     assert users.restores_a_user(world.user_actions)
-    await asyncio.sleep(ANEW_S)
+    await pass_time(ANEW_S)
 
 
 @catches({user_mutations.no_revocation: "keep their access"}, pytest.mark.quick)
@@ -70,7 +70,7 @@ async def test_a_failed_list_revokes_nothing(world: World) -> None:
     users.breaks_the_lists_of_users_or_repairs_them(world.user_actions)
     for operator in world.operators:  # the next one has no index of the resources
         operator.kill()
-    await asyncio.sleep(2 * ANEW_S)
+    await pass_time(2 * ANEW_S)
 
 
 @catches({user_mutations.no_retry: "no rest"}, pytest.mark.quick)
@@ -86,7 +86,7 @@ async def test_a_new_password_takes_effect_at_once(world: World) -> None:
     await declare_a_user(world)
     for _ in range(2):  # a periodic list may come in time for one of them
         assert users.writes_another_password(world.user_actions)
-        await asyncio.sleep(PASSWORD_S)
+        await pass_time(PASSWORD_S)
         assert not world.unfinished(), world.unfinished()
 
 

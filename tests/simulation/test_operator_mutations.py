@@ -1,12 +1,11 @@
 """The operator's simulation can fail: each safeguard has a scenario that fails without it."""
 
-import asyncio
-
 import pytest
 
 from quorate_operator.clients.kube import Preconditions
 from quorate_testkit.operator.simulation import mutations, pools
 from quorate_testkit.operator.simulation.cluster import NAMESPACE, ZONE, is_ready, now_s
+from quorate_testkit.operator.simulation.loop import pass_time
 from quorate_testkit.operator.simulation.scripts import in_world, until
 from quorate_testkit.operator.simulation.stories import STORIES, run_story
 from quorate_testkit.operator.simulation.watching import Watch
@@ -44,7 +43,7 @@ def tell(story: str) -> None:
 @in_world(pool=2)
 async def test_no_broker_is_restarted_while_one_of_another_pool_is_down(world: World) -> None:
     world.brokers.crash(find_follower(world), 2 * A_WHILE_S)
-    await asyncio.sleep(A_WHILE_S)
+    await pass_time(A_WHILE_S)
     world.user_actions.edit(
         pools=[pools.build("fast", 2) | {"resources": {"requests": {"cpu": "2"}}}]
     )
@@ -63,7 +62,7 @@ async def test_a_deposed_leader_does_not_return_to_the_status(world: World) -> N
     await until(lambda: read_status(world).get("leader", {}).get("nodeId", deposed) != deposed)
     for other in world.brokers.members.keys() - {deposed}:
         world.brokers.crash(other, A_WHILE_S)
-    await asyncio.sleep(A_WHILE_S)
+    await pass_time(A_WHILE_S)
 
 
 @catches({mutations.no_drain: "was removed for good"}, QUICK)
@@ -92,7 +91,7 @@ async def test_a_volume_with_the_only_copy_is_not_replaced(world: World) -> None
 @in_world(copies=(3,), unbind_after="90s")
 async def test_a_pod_that_fits_on_no_node_keeps_its_volume(world: World) -> None:
     assert world.user_actions.asks_for_too_much_memory()
-    await asyncio.sleep(2 * A_WHILE_S)
+    await pass_time(2 * A_WHILE_S)
 
 
 @catches({mutations.statefulset_owns_volumes: "which went with"}, QUICK)
@@ -126,7 +125,7 @@ async def test_a_zone_label_is_noticed_although_no_watch_covers_nodes(world: Wor
     for node in world.cluster.nodes.values():
         world.cluster.label(node, zone=False)
     world.user_actions.edit(rack={"topologyKey": ZONE})
-    await asyncio.sleep(A_WHILE_S)
+    await pass_time(A_WHILE_S)
 
 
 @catches({mutations.no_endless_retries: "ended"}, QUICK)
@@ -135,7 +134,7 @@ async def test_the_operator_outlasts_an_outage_of_the_api(world: World) -> None:
     world.user_actions.answers_with_errors_for_long()
     for watch in list_watches(world):
         watch.gone()
-    await asyncio.sleep(A_WHILE_S)
+    await pass_time(A_WHILE_S)
 
 
 @catches({mutations.no_namespace_isolation: "no rest"}, QUICK)
@@ -156,7 +155,7 @@ async def test_what_a_webhook_changes_is_not_reverted(world: World) -> None:
 @in_world()
 async def test_an_object_of_another_tool_is_left_alone(world: World) -> None:
     world.strangers.take("services", SERVICE)
-    await asyncio.sleep(A_WHILE_S)
+    await pass_time(A_WHILE_S)
 
 
 @catches({mutations.no_approval_expiry: "no rest"}, QUICK)
