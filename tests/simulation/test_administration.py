@@ -3,6 +3,7 @@
 import functools
 import inspect
 from collections import Counter
+from unittest import mock
 
 import pytest
 
@@ -22,7 +23,7 @@ from quorate_testkit.broker.simulation.administration import (
     mutations,
 )
 from quorate_testkit.broker.simulation.administration.administrator import Administrator, Task
-from quorate_testkit.broker.simulation.administration.ledger import PLAIN, TRANSACTIONAL
+from quorate_testkit.broker.simulation.administration.ledger import COMPACTED, PLAIN, TRANSACTIONAL
 from quorate_testkit.broker.simulation.administration.run import AdministrationSimulation, Options
 from quorate_testkit.broker.simulation.administration.site import LARGE, SMALL
 from quorate_testkit.broker.simulation.batch import Outcome, run_twice
@@ -616,10 +617,14 @@ def test_many_seeds_keep_the_laws() -> None:
 @pytest.mark.full
 @catches({mutations.a_log_continues_without_its_tombstones: "returns after its deletion"})
 def test_a_broker_that_was_away_for_days_brings_no_deleted_key_back() -> None:
+    async def return_with_replica(admin: Administrator) -> None:
+        server = admin.site.servers[min(admin.site.replicas(COMPACTED))]
+        with mock.patch.object(admin, "pick_running", return_value=server):
+            await broker_tasks.return_after_days(admin)
+
     play_task(
-        broker_tasks.return_after_days,
+        return_with_replica,
         (LARGE,) * 4,
-        broker=1,
         restores_placement=True,
         stops_balancer=True,
         turns_to_small_task=False,
