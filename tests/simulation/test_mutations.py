@@ -8,7 +8,7 @@ import pytest
 from quorate_broker.core.log.errors import CorruptLogError
 from quorate_broker.core.raft.messages import Vote
 from quorate_testkit.broker.harnesses import transcript
-from quorate_testkit.broker.simulation import loss, mutations
+from quorate_testkit.broker.simulation import loss, membership_mutations, mutations
 from quorate_testkit.broker.simulation.partition_stage import PartitionStage, Producer, running
 from quorate_testkit.scenarios import catches
 
@@ -269,3 +269,28 @@ def test_a_corrupt_voter_of_three_does_not_vote() -> None:
 @catches({mutations.log_that_begins_anew_takes_what_fits: "'2: to disk up to 0' instead"})
 def test_a_lost_log_takes_no_entry_before_the_founding_membership() -> None:
     follow("lost_log_receives_the_founding_membership_first")
+
+
+@catches(
+    {
+        membership_mutations.only_the_next_voters_count: "'1: to disk up to 3' instead",
+        membership_mutations.members_change_in_one_step: "[1:(1 4 5)]' instead",
+    }
+)
+def test_a_change_of_members_needs_a_majority_of_the_outgoing_voters() -> None:
+    follow("joint_needs_both_majorities")
+
+
+@catches(
+    {
+        membership_mutations.only_the_outgoing_count: "'1: committed 2' instead",
+        membership_mutations.changes_do_not_wait_for_each_other: "'1: to disk up to 3' instead",
+    }
+)
+def test_a_change_of_members_waits_for_a_majority_of_the_next_voters() -> None:
+    follow("membership_change_is_cancelled")
+
+
+@catches({membership_mutations.lost_logs_are_begun_anew: "recovering members -'"})
+def test_a_member_that_has_lost_its_log_does_not_vote() -> None:
+    follow("lost_log_never_votes")

@@ -8,18 +8,17 @@ the group has to reach the last target membership, with equal logs.
 
 import itertools
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
 import pytest
 
 from quorate_broker.core.partition.replica import Replica
-from quorate_broker.core.raft import changes, membership, quorum
+from quorate_broker.core.raft import membership
 from quorate_broker.core.raft.core import Role
-from quorate_broker.core.raft.membership import Membership
 from quorate_broker.core.raft.messages import Peer
-from quorate_testkit.broker.fakes.memory_log import Entry, MemoryLog
+from quorate_testkit.broker.fakes.memory_log import Entry
 from quorate_testkit.broker.harnesses.transcript import Cluster, Node
 
 NODES = range(1, 7)
@@ -378,77 +377,3 @@ def test_a_storm_violates_no_safety_rule_and_ends_with_the_target_membership(see
 def test_one_of_two_replicas_may_become_corrupt_in_any_storm() -> None:
     mishaps = {**MISHAPS, Storm.rot_one_of_two: 10}
     assert sum(run(seed, mishaps).rotten for seed in range(14)) > 10
-
-
-# ------------------------------------------------------------- disabled safety rules are detected
-# When a change of the code moves the storms, find for each mutation the first seed that meets it.
-
-Patch = pytest.MonkeyPatch
-
-
-def only_the_next_voters_count(patch: Patch) -> None:
-    patch.setattr(
-        quorum,
-        "joint_vote_result",
-        lambda voter_sets, votes: quorum.count_votes(voter_sets[0], votes),
-    )
-    patch.setattr(
-        quorum,
-        "joint_majority_value",
-        lambda voter_sets, of: quorum.majority_value(map(of, voter_sets[0])),
-    )
-
-
-def only_the_outgoing_count(patch: Patch) -> None:
-    patch.setattr(
-        quorum,
-        "joint_vote_result",
-        lambda voter_sets, votes: quorum.count_votes(voter_sets[-1], votes),
-    )
-    patch.setattr(
-        quorum,
-        "joint_majority_value",
-        lambda voter_sets, of: quorum.majority_value(map(of, voter_sets[-1])),
-    )
-
-
-def changes_do_not_wait_for_each_other(patch: Patch) -> None:
-    plan = changes.plan
-    patch.setattr(
-        changes, "plan", lambda now, wanted, _, is_ready: plan(now, wanted, True, is_ready)
-    )
-
-
-def lost_logs_are_begun_anew(patch: Patch) -> None:
-    def lose(cluster: Cluster, words: Sequence[str]) -> None:
-        cluster._do_crash(words)
-        cluster.nodes[int(words[0])].log = MemoryLog(founding=cluster._founding)
-
-    patch.setattr(Cluster, "_do_lose", lose)
-
-
-def members_change_in_one_step(patch: Patch) -> None:
-    def plan(now: Membership, wanted: Membership, *_: object) -> Membership | None:
-        return wanted if now != wanted else None
-
-    patch.setattr(changes, "plan", plan)
-
-
-MUTATIONS: list[tuple[Callable[[Patch], None], int]] = [
-    (only_the_next_voters_count, 7),
-    (only_the_outgoing_count, 4),
-    (changes_do_not_wait_for_each_other, 57),
-    (lost_logs_are_begun_anew, 2),
-    (members_change_in_one_step, 1),
-]
-
-
-@pytest.mark.parametrize(
-    ("mutate", "seed"), MUTATIONS, ids=lambda one: getattr(one, "__name__", "")
-)
-def test_a_disabled_safety_rule_is_detected(
-    mutate: Callable[[Patch], None], seed: int, monkeypatch: Patch
-) -> None:
-    mutate(monkeypatch)
-    with pytest.raises(AssertionError):
-        run(seed)
