@@ -19,7 +19,7 @@ from quorate_testkit.cache import cache, publish
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Release:
-    """A version whose data this version must open, and whose brokers it must work with."""
+    """A version whose data this version must open."""
 
     version: str
     """A heading of the changelog. `VERSION-dev.LEVEL` is a development build before that version,
@@ -43,8 +43,8 @@ RELEASES = {
         Release("0.7.0", "57ef5260", 16),  # owed markers, recorded recoveries
     )
 }
-"""All releases by version, oldest first. A test that needs an old format, or a broker without some
-feature, takes that release by its version."""
+"""All releases by version, oldest first. A test that needs an old format, or a broker outside the
+upgrade window, takes that release by its version."""
 PREVIOUS_RELEASE = list(RELEASES.values())[-1]
 """The release from which users upgrade to this version. Its feature level may equal this one's."""
 SABOTAGED = "quorate_testkit.broker.sabotaged"

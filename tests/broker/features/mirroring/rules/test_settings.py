@@ -54,9 +54,7 @@ def test_a_guarantee_that_stays_behind_and_an_unknown_setting_are_reported():
     assert (carried.kept, sorted(carried.dropped)) == ({}, ["min.insync.replicas", "vendor.own"])
 
 
-def test_a_schema_check_is_copied_only_once_each_leader_would_apply_it():
+def test_a_schema_check_is_copied():
     own = {"confluent.value.schema.validation": "true"}
     source = TopicSettings(own, own)
-    assert settings.carry(source, DEFAULTS, 16) == (own, {})
-    kept, dropped = settings.carry(source, DEFAULTS, 15)
-    assert (kept, dropped.keys()) == ({}, own.keys())
+    assert settings.carry(source, DEFAULTS) == (own, {})

@@ -2,8 +2,8 @@
 
 A career and its commands are sequential programs. Wherever they would block, the simulation runs.
 Each cluster has one broker, because the layer `mirroring` covers elections. "Kafka" is a broker
-that differs where a mirror can tell: it reports no roles, counts producer ids from 0, and stores
-each marker of the way back.
+that differs where a mirror can tell: it reports no roles, counts producer ids from 0, lacks
+Quorate's own group settings, and stores each marker of the way back.
 """
 
 from __future__ import annotations
@@ -25,11 +25,13 @@ from quorate_broker.cli import main
 from quorate_broker.core.metadata import producer_ids
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.producer_ids import WAY_BACK_IDS
+from quorate_broker.core.metadata.settings import group_configs
 from quorate_broker.core.partition.transaction_table import TransactionTable
 from quorate_broker.interfaces.kafka.configs import describe_configs
 from quorate_broker.interfaces.web.admin_client import AdminClient
 from quorate_broker.runtime.context import NodeContext
 from quorate_broker.shared.clock import SystemClock
+from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.harnesses.two_clusters import World
 from quorate_testkit.broker.harnesses.virtual_site import Site
 from quorate_testkit.broker.simulation.careers.stage import (
@@ -51,6 +53,8 @@ _SETTINGS = (
     f"offsets.retention.minutes={_YEAR_MINUTES}",
 )
 _PUNCTUAL_PAUSES = 15
+_NOT_IN_KAFKA = ("share.retry.", "share.release.", "share.delivery.max.records")
+"""The beginnings of the group settings that Kafka 4.4 does not know."""
 
 
 class VirtualStage:
@@ -68,17 +72,25 @@ class VirtualStage:
     def entered(self) -> Iterator[None]:
         describe_role, check_marker = describe_configs._describe_role, TransactionTable.check_marker
         next_block = producer_ids.next_block
+        check_group = group_configs._check_dead_letters
 
         def hide_role(context: Any, *arguments: Any) -> Any:
             kafka = self._sites.get(KAFKA)
             node = kafka.machines[0].node if kafka else None
             return [] if node and node.context is context else describe_role(context, *arguments)
 
-        def count_like_kafka(image: Image) -> int:
+        def is_kafka(image: Image) -> bool:
             kafka = self._sites.get(KAFKA)
             parts = kafka.machines[0].parts if kafka else None
-            is_kafka = parts is not None and parts.controller.image.cluster_id == image.cluster_id
-            return image.next_producer_id if is_kafka else next_block(image)
+            return parts is not None and parts.controller.image.cluster_id == image.cluster_id
+
+        def count_like_kafka(image: Image) -> int:
+            return image.next_producer_id if is_kafka(image) else next_block(image)
+
+        def check_like_kafka(image: Image, settings: Any) -> None:
+            if is_kafka(image) and any(name.startswith(_NOT_IN_KAFKA) for name in settings):
+                raise KafkaError(ErrorCode.INVALID_CONFIG, "Unknown group config name")
+            check_group(image, settings)
 
         def store_again(table: TransactionTable, marker: Any, version: int) -> int | None:
             is_filler = marker.producer_id in WAY_BACK_IDS
@@ -87,6 +99,7 @@ class VirtualStage:
         with (
             mock.patch.object(describe_configs, "_describe_role", hide_role),
             mock.patch.object(producer_ids, "next_block", count_like_kafka),
+            mock.patch.object(group_configs, "_check_dead_letters", check_like_kafka),
             mock.patch.object(TransactionTable, "check_marker", store_again),
             mock.patch.object(NodeContext, "disk_space", return_value=(ROOM, ROOM)),
             contextlib.closing(self._world),
