@@ -3,6 +3,7 @@
 import types
 
 from quorate_broker.cli import parsing
+from quorate_broker.cli.commands import balancer
 from quorate_broker.cli.commands import cluster as cluster_commands
 from quorate_broker.core.metadata import commands
 from quorate_broker.interfaces.admin import shapes
@@ -33,9 +34,11 @@ def test_only_the_broker_above_the_limit_is_named_and_the_cluster_stays_healthy(
     assert warning["message"] in [one.message for one in overview.findings]
     assert brokers.parse(shapes.watch(overview)).exceeded_replica_limits == {node_id: 4}
 
-    members = [shapes.broker(one) for one in overview.members]
-    answers = {"/v1/cluster/findings": shapes.watch(overview)}
-    admin = types.SimpleNamespace(health=lambda: found, call=lambda _, at: answers.get(at, members))
+    answers = {
+        "/v1/cluster/findings": shapes.watch(overview),
+        balancer.STATUS_PATH: {"mode": "off", "moves": []},
+    }
+    admin = types.SimpleNamespace(health=lambda: found, call=lambda _, at: answers[at])
     _, chosen = parsing.parse(["status", "--check"])
     cluster_commands.status(types.SimpleNamespace(admin=admin), chosen)
     assert f"Warning: Broker {node_id} has 5" in capsys.readouterr().out
