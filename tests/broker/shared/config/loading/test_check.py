@@ -162,7 +162,7 @@ class TestNamesThatGoOn:
         ('seeds = ["1@a:1",', ": is not valid TOML", "close each string and each list"),
         ("node:\n  id: 1\n", ":1: 'node:'", "looks like YAML"),
         ('{\n"node.id": 1\n"rack": "a"}', """:3: '"rack": "a"}' is not valid JSON""", "commas"),
-        ('{\n// mine\n"node.id": 1}', ":2: '// mine' is not valid JSON", "remove comments"),
+        ('{\n// mine\n"node.id": 1}', ":2: '// …' is not valid JSON", "remove comments"),
         ("a" + ".a" * 40 + " = 1", ": is nested more than 32 levels", "full name"),
         pytest.param('{"a":' + "[" * 100_000, ": is nested more than", "full name", id="deep"),
         pytest.param("node.id = " + "1" * 5_000, ": has a number with", "correct", id="long"),
@@ -174,6 +174,26 @@ def test_the_first_syntax_error_is_quoted_with_what_to_do(
     (found,) = find(tmp_path, text)
     assert found.startswith(f"quorate.conf{start}")
     assert step in found
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("basic.auth.user.info=ann:hunter2", "'basic.auth.user.info=…:…'"),
+        ("ssl.keystore.key=-----BEGIN hunter2", "'ssl.keystore.key=… …'"),
+        ("restore.store.url=s3://id:hunter2/x@bucket", "'restore.store.url=…:…:…'"),
+        ("admin:hunter2", "'admin:…'"),
+        ("hunter2", "'…'"),
+        ('{"ssl.key.password":\nhunter2}', "'…}'"),
+        ('{"node.id": 1, "token": hunter2}', """'{"node.id": …, "…": …}'"""),
+    ],
+)
+def test_a_syntax_error_shows_no_value_that_may_be_a_secret(
+    tmp_path: pathlib.Path, text: str, shown: str
+) -> None:
+    (found,) = find(tmp_path, text)
+    assert f"{shown} is not valid" in found
+    assert "hunter2" not in found
 
 
 @pytest.mark.parametrize(

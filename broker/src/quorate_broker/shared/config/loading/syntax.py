@@ -10,15 +10,17 @@ import json
 import re
 import tomllib
 
+from quorate_broker.shared.config.settings import SETTINGS
+
 Table = dict[str, object]
 
 MAX_DEPTH = 32
 _SHOWN_CHARACTERS = 60
 _TOO_DEEP = f"is nested more than {MAX_DEPTH} levels deep; write each setting with its full name"
 _TOML_POSITION = re.compile(r" \(at line (\d+), column (\d+)\)$")
-_SECRET = re.compile(r"password|passphrase|secret|jaas|://[^/\s]*@", re.IGNORECASE)
-_NAME = re.compile(r"""["']?[\w-]+\.[\w.-]+["']?(?=[\s=:])|""")
-_WORD = re.compile(r"""[^\s:=,;"'{}\[\]]+""")
+_SECRET = re.compile(r"password|passphrase|secret|jaas|://\S*@", re.IGNORECASE)
+_NAME = re.compile(r"""[\s\[{]*["']?([\w-]+\.[\w.-]+|[a-z]+)["']?(?=\s*[=:\]])|\s*(?://|#)?""")
+_WORD = re.compile(r"""[^\s:=,;"'“”{}\[\]\x00-\x1f]+""")
 _YAML = re.compile(r"\s*[\w.-]+:(\s|$)")
 
 
@@ -121,13 +123,12 @@ def _is_toml(text: str) -> bool:
 def _show(line: str, column: int) -> str:
     """Quote the part of a line around a column.
 
-    If the line mentions a secret, only the setting's name is shown. Quorate's own settings contain
-    no secrets, but users may copy settings with passwords from a Kafka configuration.
+    Values are shown only for Quorate's own settings, which contain no secrets. Any other line may
+    have been copied from a file with passwords, so only its name and its punctuation are shown.
     """
-    if _SECRET.search(line):
-        line = line.strip()
-        name = _NAME.match(line)
-        assert name is not None, "the pattern matches the empty text"
+    name = _NAME.match(line)
+    assert name is not None, "the pattern matches the empty text"
+    if name[1] not in SETTINGS or "{" in name[0] or _SECRET.search(line):
         line = name[0] + _WORD.sub("…", line[name.end() :])
         column = 0
     part = line[max(0, column - 2 * _SHOWN_CHARACTERS) : column + _SHOWN_CHARACTERS]
