@@ -40,8 +40,8 @@ def parse(text: str) -> Schedule:
     minute, hour, day, month, weekday = _MACROS.get(text, text).replace("?", "*").split()
     # If both day fields are restricted, either may match. For Kubernetes, `*/2` is a restriction,
     # but for cronsim no field is one that begins with `*`.
-    day = day.replace("*/", "1-31/")
-    weekday = weekday.replace("*/", "0-6/")
+    day = day if day == "*" else day.replace("*", "1-31")
+    weekday = weekday if weekday == "*" else weekday.replace("*", "0-6")
     expression = f"{minute} {hour} {day} {month} {weekday}"
     try:
         CronSim(expression, datetime.datetime(2000, 1, 1))
