@@ -385,6 +385,8 @@ def _find_command(words: Sequence[str]) -> str | None:
     for name in " ".join(words[:2]), words[0]:
         if name in index.COMMANDS:
             return f"quorate {name}"
+    if words[0] in index.FAMILIES and (len(words) == 1 or words[1].startswith("-")):
+        return f"quorate {words[0]} --help"
     typed = " ".join(words[:2]) if words[0] in COMMANDS else words[0]
     meant = suggestions.find_similar(typed, COMMANDS)
     if not meant and (meant := suggestions.find_similar(" ".join(words[:2]), index.COMMANDS)):

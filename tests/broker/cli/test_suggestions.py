@@ -62,6 +62,8 @@ def test_only_commands_and_options_that_exist_are_suggested() -> None:
         ("inspcet", "`quorate-broker inspect`"),
         ("topics undelte a", "`quorate topics undelete`"),
         ("topics list", "`quorate topics list`"),
+        ("topics", "`quorate topics --help`"),
+        ("topics --help", "`quorate topics --help`"),
         ("dev --nodse 1", "did you mean --nodes?"),
     ],
 )
