@@ -94,5 +94,5 @@ def test_the_broker_passes_dependencies_to_constructors_and_assigns_none_afterwa
         for node in ast.walk(function)
         if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)
     ]
-    assert "self._gossip" in assigned
+    assert "self._peers" in assigned
     assert [target for target in assigned if not re.fullmatch(r"self\.\w+", target)] == []

@@ -15,6 +15,7 @@ from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.features.proxy.local import LocalPort
 from quorate_broker.features.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.interfaces.net.peers.calls import Calls
+from quorate_broker.node.main import Node
 from quorate_broker.runtime.coordinators import marker_requests, shared_requests
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes import virtual_time
@@ -130,11 +131,11 @@ def test_concurrent_transactions_share_a_request_and_keep_their_own_errors(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     asked = []
-    serve = Calls.serve
+    receive = Node.on_request
 
-    def count(requests: Calls, method: str, *more: Any) -> Any:
+    def count(node: Node, sender: object, method: str, *more: Any) -> Any:
         asked.append(method)
-        return serve(requests, method, *more)
+        return receive(node, sender, method, *more)
 
     async def main() -> None:
         async with cluster_with_topic(2) as cluster:
@@ -142,20 +143,15 @@ def test_concurrent_transactions_share_a_request_and_keep_their_own_errors(
             requests = cluster.nodes[other].context.transactions.marker_requests
             (group,) = requests.group([("t", 0)])
             assert not await requests.write(group, TransactionMarker(0, 1, True, 3), 2)
-            monkeypatch.setattr(Calls, "serve", count)
+            monkeypatch.setattr(Node, "on_request", count)
             markers = [TransactionMarker(number, 1, True, 2) for number in range(40)]
             fenced, *written = await asyncio.gather(
                 *(requests.write(group, it, 2) for it in markers)
             )
             assert fenced["t", 0].code is ErrorCode.TRANSACTION_COORDINATOR_FENCED
             assert not any(written)
-            assert (
-                asked.count(shared_requests.SHARED_REQUESTS.name),
-                asked.count(marker_requests.END_TRANSACTION.name),
-            ) == (
-                2,
-                0,
-            )
+            assert asked.count(shared_requests.SHARED_REQUESTS.name) == 2
+            assert marker_requests.END_TRANSACTION.name not in asked
             cluster.network.cut(1, 2)
             lost = await asyncio.gather(*(requests.write(group, it, 2) for it in markers[:3]))
             assert [errors["t", 0].code for errors in lost] == [ErrorCode.NETWORK_EXCEPTION] * 3

@@ -50,8 +50,9 @@ async def test_a_coordinator_loads(site: Site):
 @on_brokers()
 async def test_the_registry_reads_its_topic(r: Registry) -> None:
     await r.register("s", '"int"')
+    leader = LogLeader(r.broker.parts.controller, r.broker.parts.replica_manager)
     with read_by_threads(r.cluster.replicas(SCHEMAS_TOPIC)[1]):
-        chunk = await LogLeader(r.broker.parts)._read(Position())
+        chunk = await leader._read(Position())
     assert chunk.position.offset == chunk.end_offset > 0
 
 

@@ -18,6 +18,8 @@ from quorate_testkit.broker.harnesses.single_node import (
 )
 
 CHANGING = {"open", *sabotage.OPERATIONS} - {"lock"}
+FATAL = "sync raft/state.log"
+"""The journal of votes has its space before it is synced, and a failed sync stops the broker."""
 
 
 class Full:
@@ -69,6 +71,7 @@ def test_no_step_of_a_start_needs_space_that_is_not_there() -> None:
         left = await killed()
         every = await start(left)
         assert len(every.seen) > 15
+        del every.seen[FATAL]
         for step in every.seen:
             try:
                 await start(left, step)

@@ -78,7 +78,7 @@ class Broker:
         broker = cls(resources, features, replicas, await replicas.open_metadata(founders))
         for feature in features:
             feature.join(broker.joined)
-        resources.calls.is_starting = False
+        resources.calls.finish_start()
         replicas.subscribe(broker)
         broker.config_publisher.subscribe(broker.context)
         broker.parts.controller.on_leading(broker._became_controller)

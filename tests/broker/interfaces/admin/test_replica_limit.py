@@ -36,6 +36,7 @@ def test_only_the_broker_above_the_limit_is_named_and_the_cluster_stays_healthy(
 
     answers = {
         "/v1/cluster/findings": shapes.watch(overview),
+        "/v1/brokers?all_disks=true": [shapes.broker(one) for one in overview.members],
         balancer.STATUS_PATH: {"mode": "off", "moves": []},
     }
     admin = types.SimpleNamespace(health=lambda: found, call=lambda _, at: answers[at])

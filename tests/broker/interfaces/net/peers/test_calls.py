@@ -83,7 +83,7 @@ async def test_a_method_without_a_handler_may_be_retried_only_during_the_start()
     (local, remote), _ = connect(2)
     with pytest.raises(KafkaError, match="starting"):
         await local.ask(1, DOUBLE, Question(1))
-    remote.is_starting = False
+    remote.finish_start()
     with pytest.raises(KafkaError, match="unknown RPC method 'double'"):
         await local.ask(1, DOUBLE, Question(1))
 

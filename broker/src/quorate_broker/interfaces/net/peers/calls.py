@@ -106,8 +106,7 @@ class Calls:
     def __init__(self, peers: Peers) -> None:
         self._peers = peers
         self._served: dict[str, _Served] = {}
-        self.is_starting = True
-        """Whether components may still add handlers. A caller may then try again later."""
+        self._is_starting = True
 
     @property
     def methods(self) -> Collection[Method[Any, Any]]:
@@ -131,6 +130,10 @@ class Calls:
         """Like `handle`, for a method whose requests carry records that are not copied."""
         assert method.name not in self._served, f"the method {method.name} has two handlers"
         self._served[method.name] = _Served(method, handler)
+
+    def finish_start(self) -> None:
+        """Declare that all handlers are added. Until then, an unknown method may be retried."""
+        self._is_starting = False
 
     async def ask(
         self,
@@ -191,6 +194,6 @@ class Calls:
     def _find(self, name: str) -> _Served:
         if name in self._served:
             return self._served[name]
-        if self.is_starting:
+        if self._is_starting:
             raise still_starting()
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"unknown RPC method {name!r}")
