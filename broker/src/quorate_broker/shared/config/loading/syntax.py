@@ -19,7 +19,9 @@ _SHOWN_CHARACTERS = 60
 _TOO_DEEP = f"is nested more than {MAX_DEPTH} levels deep; write each setting with its full name"
 _TOML_POSITION = re.compile(r" \(at line (\d+), column (\d+)\)$")
 _SECRET = re.compile(r"password|passphrase|secret|jaas|://\S*@", re.IGNORECASE)
-_NAME = re.compile(r"""[\s\[{]*["']?([\w-]+\.[\w.-]+|[a-z]+)["']?(?=\s*[=:\]])|\s*(?://|#)?""")
+_NAME = re.compile(
+    r"""[\s\[{]*["']?([\w-]+\.[\w.-]+|[a-z]+(?! +\w))["']?(?=[\s=:\]])|\s*(?://|#)?"""
+)
 _WORD = re.compile(r"""[^\s:=,;"'“”{}\[\]\x00-\x1f]+""")
 _YAML = re.compile(r"\s*[\w.-]+:(\s|$)")
 
