@@ -184,3 +184,12 @@ def test_a_property_that_is_not_utf_8_is_named_with_its_file(tmp_path):
     message = r"server\.properties: 'broker\.rack' .* save the file as UTF-8"
     with contextlib.ExitStack() as kept, pytest.raises(config.ConfigError, match=message):
         startup.translate(str(path), (), kept)
+
+
+def test_a_password_on_a_line_of_its_own_is_not_shown_as_a_name(tmp_path):
+    path = tmp_path / "server.properties"
+    path.write_bytes("ssl.key.password=\ngeheimä\n".encode("latin-1"))
+    with contextlib.ExitStack() as kept, pytest.raises(config.ConfigError) as refused:
+        startup.translate(str(path), (), kept)
+    assert "save the file as UTF-8" in str(refused.value)
+    assert "geheim" not in str(refused.value)

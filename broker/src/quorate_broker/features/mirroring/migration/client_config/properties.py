@@ -28,7 +28,9 @@ def parse(data: bytes) -> dict[str, str]:
     entries = filter(None, map(_ENTRY.match, _join_lines(text)))
     settings = {one[1]: one[2].strip(_BLANK) for one in entries}
     for name, value in settings.items():
-        if "\N{REPLACEMENT CHARACTER}" in name + value:
+        if "\N{REPLACEMENT CHARACTER}" in name:  # it may be a password on a line of its own
+            raise ConfigError("a name has bytes that are not UTF-8: save the file as UTF-8")
+        if "\N{REPLACEMENT CHARACTER}" in value:
             raise ConfigError(f"{name[:80]!r} has bytes that are not UTF-8: save the file as UTF-8")
     return settings
 
