@@ -5,6 +5,7 @@ from __future__ import annotations
 import pathlib
 import signal
 from collections.abc import Callable, Iterator
+from typing import Any
 
 import httpx
 import pytest
@@ -63,6 +64,10 @@ def wait_for_log(cluster: Cluster, node_id: int, text: str) -> None:
 
 def is_ready(cluster: Cluster, node_id: int) -> bool:
     return bool(cluster.get(node_id, "/v1/status/ready") == {"status": "ready"})
+
+
+def list_findings(cluster: Cluster, node_id: int) -> list[dict[str, Any]]:
+    return list(cluster.get(node_id, "/v1/cluster/findings")["findings"])
 
 
 def request_level(cluster: Cluster, node_id: int) -> None:
@@ -156,6 +161,10 @@ def test_a_pinned_level_keeps_the_way_back_until_it_is_raised(start: Start, is_u
     wait_for_log(cluster, 1, f"The setting {PIN} pins the level")
     assert not is_ready(cluster, 1)
     assert [read_files(one) for one in replicas] == files != []
+    (finding,) = list_findings(cluster, 1)
+    assert finding["kind"] == "feature_level_too_low"
+    assert f"The setting {PIN} pins the level" in finding["message"]
+    assert [step["action"] for step in finding["steps"]] == ["read_log"]
     if is_unpinned:
         cluster.stop()
         cluster.settings = ()
@@ -164,6 +173,7 @@ def test_a_pinned_level_keeps_the_way_back_until_it_is_raised(start: Start, is_u
         request_level(cluster, 1)
     cluster.wait_ready()
     assert read_level(cluster, 1) >= LOWEST
+    assert "feature_level_too_low" not in [one["kind"] for one in list_findings(cluster, 1)]
 
 
 @pytest.mark.parametrize("released", [(1, 2), (3,)], ids=str)

@@ -121,10 +121,11 @@ class LevelGate:
         level = self._controller.expected_image.feature_level
         return max(self._remembered_level, level) >= rules.LOWEST
 
-    async def run(self, on_open: Callable[[], None]) -> None:
+    async def run(self, on_open: Callable[[], None], show_wait: Callable[[str], None]) -> None:
         """Open the gate as soon as the level is reached, and report until then why it is not.
 
-        `on_open` is called before the tasks that have waited begin. Raises DataDirError.
+        `on_open` is called before the tasks that have waited begin. `show_wait` receives each new
+        reason, and an empty text when none is left. Raises DataDirError.
         """
         reported = ""
         for count in itertools.count():
@@ -135,7 +136,11 @@ class LevelGate:
             reason = self._explain_wait()
             if reason and (reason != reported or count % CHECKS_PER_REMINDER == 0):
                 log.warning("This broker serves no clients yet: %s", reason)
+            if reason != reported:
+                show_wait(reason)
             reported = reason
+        if reported:
+            show_wait("")
         on_open()
         self._opened.set()
 

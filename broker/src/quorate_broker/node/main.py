@@ -408,7 +408,8 @@ class Node:
         stack.callback(self._disconnect, peering)
         for feature in self.features:
             stack.push_async_callback(feature.close)
-        opening = gate.run(functools.partial(self._start_data_path, member))
+        start_data_path = functools.partial(self._start_data_path, member)
+        opening = gate.run(start_data_path, self._view.show_level_wait)
         stack.callback(tasks.create_task(opening, name="level gate").cancel)
         for name, work in (member.background_tasks() | self._watch_files(member)).items():
             stack.callback(gate.start(tasks, name, work).cancel)

@@ -102,6 +102,7 @@ class NodeView:
         self._overview = Overview(
             version=1, cluster_id="", controller_id=NO_LEADER, term=-1, transitions=0, members=()
         )
+        self._level_wait = ""
         self.serving = False
         self.conditions = Conditions(self.refresh_soon)
         self.servers: list[Server] = []
@@ -109,6 +110,11 @@ class NodeView:
 
     def add_features(self, features: Sequence[AdminFeature]) -> None:
         self._features = features
+
+    def show_level_wait(self, reason: str) -> None:
+        """Set why the broker waits for a higher feature level. An empty text ends the wait."""
+        self._level_wait = reason
+        self.refresh_soon()
 
     def join(self, joined: JoinedView) -> None:
         self._joined = joined
@@ -154,7 +160,7 @@ class NodeView:
         if self._joined is None:
             own = {self.settings.node_id: self.conditions.own} if self.conditions.own else {}
             overview = dataclasses.replace(overview, conditions=own)
-        return rules.diagnose(overview, self.image, self.settings, others)
+        return rules.diagnose(overview, self.image, self.settings, others, self._level_wait)
 
     def nodes_awaiting_dns(self) -> list[int]:
         return self._joined.dns.list_waiting() if self._joined else []
@@ -263,7 +269,7 @@ class NodeView:
         for feature in self._features:
             overview = feature.amend(overview)
         others = [one for feature in self._features for one in feature.findings(overview)]
-        findings = rules.diagnose(overview, self.image, self.settings, others)
+        findings = rules.diagnose(overview, self.image, self.settings, others, self._level_wait)
         return dataclasses.replace(overview, findings=findings)
 
     def close(self) -> None:

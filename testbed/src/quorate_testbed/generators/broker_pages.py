@@ -143,20 +143,23 @@ be able to roll back. [Admin API](admin-api.md#feature-levels) describes the two
 ## Data of a lower level
 After a [stop of all brokers](../guides/without-kubernetes.md#upgrade-from-an-older-version), the
 cluster raises too low a level by itself. Until then, the brokers run only their metadata and the
-Admin API, and the older version can still start on their data. Each broker logs what it waits for:
+Admin API, and the older version can still start on their data. Each broker logs what it waits for,
+and `quorate status` shows it too:
 
 | The broker finds | What it does | What you do |
 |---|---|---|
 | A running broker of an older version | It exits before it writes to its disk. \
 With an empty disk, it waits and does not join. \
 | Stop all brokers first, or upgrade through the previous release. |
-| A member that has not started with this version | It waits. | Start that member. If it is lost, \
+| A member that has not started with this version | It waits. \
+| Upgrade and start that member. If it is lost, \
 send `PUT /v1/features/owed_markers`, and then replace or decommission it. |
 | `feature.level.raise=asked` | It waits, because a higher level would prevent a rollback. \
 | Send `PUT /v1/features/owed_markers`, or restart the brokers with `auto`. |
 | No majority of the metadata's voters | It waits. | Start more brokers. If their disks are lost, \
 run `quorate recover` with the version that wrote the data. |
 
+The PUT request needs the body `{"state": "active"}`.
 A cluster that is restored from a backup raises the level even if it is pinned.
 
 An ACL with an address range that was stored below level 11 matches no client. Create that ACL

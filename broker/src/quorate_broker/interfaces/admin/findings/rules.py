@@ -30,9 +30,21 @@ CATCH_UP = steps.wait("Replicas catch up by themselves. Stop no broker until the
 
 
 def diagnose(
-    overview: Overview, image: Image, settings: Settings, others: Iterable[Finding] = ()
+    overview: Overview,
+    image: Image,
+    settings: Settings,
+    others: Iterable[Finding] = (),
+    level_wait: str = "",
 ) -> tuple[Finding, ...]:
-    """Return all findings, the most urgent first. `others` has those of features."""
+    """Return all findings, the most urgent first. `others` has those of features.
+
+    `level_wait` says why this broker waits for a higher feature level, if it does. Its replicas are
+    closed until then and only look lost, so the other rules would give harmful advice.
+    """
+    if level_wait:
+        message = f"This broker serves no clients yet: {level_wait}."
+        read_logs = steps.make(settings, Remedy.READ_LOG)
+        return (Finding("feature_level_too_low", Severity.OUTAGE, message, (read_logs,)),)
     rules = _Rules(overview, image, settings)
     found = [*reported.explain(overview, settings)]
     found += [one for member in overview.members for one in rules.of_broker(member)]
