@@ -118,7 +118,9 @@ def test_outdated_metadata_takes_no_other_change_before_its_level_is_raised(
 def test_outdated_metadata_is_raised_when_its_last_member_registers(outdated: ClusterLeader):
     register(outdated, LOWEST, 1, 2)
     assert outdated.image.feature_level == STORED
-    assert "Start broker 3 with" in upgrade_window.explain_wait(outdated.image, True, False)
+    advice = upgrade_window.explain_wait(outdated.image, True, False)
+    assert "Start broker 3 with" in advice
+    assert "with an empty disk joins only after the level has risen" in advice
     register(outdated, LOWEST, 3)
     assert outdated.image.feature_level == LOWEST
 

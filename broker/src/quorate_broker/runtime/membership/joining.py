@@ -31,7 +31,8 @@ TIMEOUT_MS = 12_000
 forwarding the request to the cluster leader."""
 BELOW_SERVING_LEVEL = (
     f"the cluster is below feature level {upgrade_window.LOWEST}, so this version does not join "
-    f"it. {upgrade_window.UPGRADE_STEPS}"
+    f"it. {upgrade_window.UPGRADE_STEPS}. If they run this version already, their logs name the "
+    "request that raises the level"
 )
 
 

@@ -85,8 +85,9 @@ def explain_wait(image: Image, has_leader: bool, is_pinned: bool) -> str:
         )
     if missing := list_missing(image):
         return (
-            f"Start {_name(missing)} with this version. To raise the level without waiting for "
-            f"that, which cannot be undone, {_REQUEST}"
+            f"Start {_name(missing)} with this version. A broker with an empty disk joins only "
+            "after the level has risen. To raise the level now, which cannot be undone, "
+            f"{_REQUEST}"
         )
     return "The cluster leader is raising the level"
 
