@@ -39,7 +39,7 @@ def test_a_node_starts_without_a_library_for_command_lines(modules: set[str]) ->
 
 
 def test_a_broker_starts_without_the_views_of_the_dashboard(modules: set[str]) -> None:
-    assert find_inside("dashboard", modules) == {"feature", "history", "shown"}
+    assert find_inside("dashboard", modules) == {"feature", "history", "questions", "shown"}
     assert not {"authlib", "joserfc"} & modules
 
 
@@ -48,12 +48,13 @@ def test_a_node_starts_without_the_routes_that_read_records(modules: set[str]) -
 
 
 def test_a_node_opens_the_port_without_importing_the_registry(modules: set[str]) -> None:
-    assert find_inside("features.registry", modules) == {"entry", "feature", "port", "topic"}
+    assert find_inside("features.registry", modules) == {"entry", "feature", "log_calls", "port"}
     assert not [one for one in modules if one.startswith(("avro", "google.protobuf"))]
 
 
 def test_a_broker_without_a_mirror_imports_only_the_types_and_the_routes(modules: set[str]) -> None:
-    assert find_inside("mirroring", modules) == {"rules", "shapes", "service", "feature"}
+    imported = find_inside("mirroring", modules)
+    assert imported == {"rules", "shapes", "service", "messages", "feature"}
 
 
 def test_a_broker_without_a_store_does_not_import_tiered_storage(modules: set[str]) -> None:

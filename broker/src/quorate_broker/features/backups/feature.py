@@ -230,7 +230,8 @@ class BackupFeature(Feature):
         return self._restorer
 
     async def _serve(self, request: messages.Request) -> object:
-        await _import_service()
+        if self._service is None:
+            await _import_service()
         return await self.load().serve(request)
 
     async def _describe_restore(self, _: None) -> messages.FounderStatus:
