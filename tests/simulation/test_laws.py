@@ -218,7 +218,8 @@ def test_a_share_group_delivers_no_discarded_job(monkeypatch, task) -> None:
         mutations.a_topic_skips_its_schema_check: "without a schema",
     }
 )
-def test_a_task_meets_the_native_data_path_and_each_writer() -> None:
+def test_a_task_meets_the_native_data_path_and_each_writer(monkeypatch) -> None:
+    monkeypatch.setattr(Administrator, "type", type_patiently)
     used = pairs.NATIVE, pairs.QUOTAS, pairs.WRITE_CACHING, pairs.SASL, pairs.PROXY, pairs.DASHBOARD
     used += (pairs.SCHEMA_CHECKS,)
     with mock.patch.object(administration, "_NATIVE_SHARE", 1.0):
