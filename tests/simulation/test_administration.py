@@ -12,6 +12,7 @@ from quorate_broker.core.log.datadir import NodeFile
 from quorate_broker.core.trust import DirectoryTrust
 from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.runtime.membership import memory
+from quorate_broker.runtime.replicas.replica_removal import ReplicaRemoval
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.virtual_site import advance
 from quorate_testkit.broker.simulation import layers
@@ -619,7 +620,19 @@ def test_many_seeds_keep_the_laws() -> None:
 def test_a_broker_that_was_away_for_days_brings_no_deleted_key_back() -> None:
     async def return_with_replica(admin: Administrator) -> None:
         server = admin.site.servers[min(admin.site.replicas(COMPACTED))]
-        with mock.patch.object(admin, "pick_running", return_value=server):
+        put = admin.applications.put
+
+        async def put_until_acknowledged(key: bytes, deletes: bool) -> None:
+            await put(key, deletes=deletes)
+            while len(admin.ledger.keys[key].possible) > 1:
+                await put(key, deletes=deletes)
+
+        with (
+            mock.patch.object(admin, "pick_running", return_value=server),
+            mock.patch.object(admin.applications, "put", put_until_acknowledged),
+            # The broker would otherwise sometimes delete its old log before it is a member again.
+            mock.patch.object(ReplicaRemoval, "may_leave", return_value=False),
+        ):
             await broker_tasks.return_after_days(admin)
 
     play_task(
