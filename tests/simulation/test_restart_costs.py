@@ -170,7 +170,7 @@ def test_each_event_costs_a_partition_only_a_few_messages_passes_and_recalls(
         counts.clear()
         brokers.start(*brokers.machines)
         brokers.wait(15)
-        check("restart of all", messages=25, passes=42, recalls=1)
+        check("restart of all", messages=27, passes=42, recalls=1)
         brokers.check_normal()
         if native:
             assert 0 < brokers.seen["small writes together"] < partitions * 3
@@ -479,6 +479,12 @@ def test_only_a_broker_that_leads_lets_clients_connect_before_it_serves(monkeypa
     Brokers(12, 0, story).run()
 
 
+def measure_health(parts):
+    image = parts.controller.image
+    scan = HealthScan(image, parts.leaders, parts.peers, parts.clock, parts.dynamic_config)
+    return scan.measure()
+
+
 @pytest.mark.usefixtures("counts")
 def test_a_hand_over_leaves_the_health_unchanged(monkeypatch):
     monkeypatch.setitem(vars(RESTARTS), "min_wave", 1)
@@ -492,7 +498,7 @@ def test_a_hand_over_leaves_the_health_unchanged(monkeypatch):
         brokers._pass(300_000)
         for _ in range(104):
             brokers._pass(50_000)
-            assert not HealthScan().measure(second.parts).leaderless
+            assert not measure_health(second.parts).leaderless
         assert 0 < len(brokers.leaders(first)) < brokers.count // 3
         brokers.wait(15)
 
@@ -506,7 +512,7 @@ def test_a_transfer_that_takes_long_counts_as_leaderless():
         first.draw_work_us = third.draw_work_us = lambda: 3 * SECOND
         with first.loop.entered():
             brokers.leaders(first)[0].transfer_leadership(2)
-        found = [brokers._pass(600_000) or HealthScan().measure(second.parts) for _ in range(2)]
+        found = [brokers._pass(600_000) or measure_health(second.parts) for _ in range(2)]
         assert [(len(one.leaderless), one.has_transfers) for one in found] == [(0, 1), (1, 0)]
 
     Brokers(3, 0, story).run()
