@@ -66,6 +66,8 @@ class VirtualStage:
     def __init__(self, world: World) -> None:
         self._world = world
         self._sites: dict[str, Site] = {}
+        self._has_plain_kafka = False
+        """False for a "Kafka" that a test has added with `add`, to give it every kind of state."""
         self._interrupt_us: int | None = None
 
     @contextlib.contextmanager
@@ -88,7 +90,8 @@ class VirtualStage:
             return image.next_producer_id if is_kafka(image) else next_block(image)
 
         def check_like_kafka(image: Image, settings: Any) -> None:
-            if is_kafka(image) and any(name.startswith(_NOT_IN_KAFKA) for name in settings):
+            is_unknown = any(name.startswith(_NOT_IN_KAFKA) for name in settings)
+            if is_unknown and self._has_plain_kafka and is_kafka(image):
                 raise KafkaError(ErrorCode.INVALID_CONFIG, "Unknown group config name")
             check_group(image, settings)
 
@@ -117,6 +120,8 @@ class VirtualStage:
     def start(self, name: str) -> None:
         if name not in self._sites:
             self.add(name, [])
+            if name == KAFKA:
+                self._has_plain_kafka = True
         self.wait(self._sites[name].start())
 
     def kill(self, name: str) -> None:
