@@ -18,7 +18,7 @@ from typer.testing import CliRunner
 from quorate_testbed import __main__ as commands
 from quorate_testbed import paths, shell
 from quorate_testbed.suite import changed, order, parts, runner, slices
-from quorate_testbed.suite.deadline import Deadline
+from quorate_testbed.suite.deadline import CLEAN_UP_S, Deadline
 from quorate_testbed.suite.needs import Need
 from quorate_testbed.suite.parts import WIDTHS, Part, Track
 from quorate_testbed.suite.tiers import Tier
@@ -179,7 +179,7 @@ def test_a_part_that_runs_too_long_stops_after_its_current_test(
     ("first_passes", "verdict"),
     [(True, "parts stopped early: long"), (False, "failed parts: long")],
 )
-def test_a_test_that_still_runs_at_the_end_is_killed_and_hides_no_failure(
+def test_a_test_that_still_runs_at_the_end_cleans_up_and_hides_no_failure(
     first_passes: bool,
     verdict: str,
     make_part: Callable[[str, str], Part],
@@ -187,15 +187,31 @@ def test_a_test_that_still_runs_at_the_end_is_killed_and_hides_no_failure(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    started = tmp_path / "started"
+    started, cleaned = tmp_path / "started", tmp_path / "cleaned"
     source = (
         f"import os, signal\ndef test_first(): assert {first_passes}\n"
-        f"def test_second(): os.mkdir('{started}'); signal.pause()"
+        f"def test_second(request): request.addfinalizer(lambda: os.mkdir('{cleaned}'));"
+        f" os.mkdir('{started}'); signal.pause()"
     )
     deadline = Deadline.at(START_S)
     monkeypatch.setattr(time, "time", lambda: deadline.end_s if started.exists() else START_S - 1)
     assert runner.run([make_part("long", source)], deadline=deadline) == first_passes
     assert capsys.readouterr().out.endswith(f"; {verdict}\n")
+    assert cleaned.exists()
+
+
+def test_a_test_that_ignores_the_interrupt_is_killed(
+    make_part: Callable[[str, str], Part], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    started = tmp_path / "started"
+    source = (
+        "import os, signal\ndef test_it(): signal.signal(signal.SIGINT, signal.SIG_IGN);"
+        f" os.mkdir('{started}'); signal.pause()"
+    )
+    deadline = Deadline.at(START_S)
+    late_s = deadline.end_s + CLEAN_UP_S
+    monkeypatch.setattr(time, "time", lambda: late_s if started.exists() else START_S - 1)
+    assert runner.run([make_part("long", source)], deadline=deadline)
 
 
 @pytest.mark.parametrize(

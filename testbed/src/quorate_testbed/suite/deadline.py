@@ -10,6 +10,8 @@ from typing import Self
 
 FINISH_PART_S = 20 * 60
 FINISH_TEST_S = 5 * 60
+CLEAN_UP_S = 30
+"""The time in which an interrupted test removes its mounts and networks, before it is killed."""
 SLICE_S = 6 * 60
 """For how long a slice of the long tests starts tests. A CI run should stay below an hour."""
 
@@ -23,7 +25,7 @@ class Deadline:
     last_test_s: float
     """From this time on, a part ends after its current test."""
     end_s: float
-    """The parts that still run at this time are killed."""
+    """The parts that still run at this time are interrupted."""
 
     @classmethod
     def at(cls, last_part_s: float) -> Self:

@@ -23,7 +23,7 @@ from quorate_testbed import debian, image_python, images, paths
 from quorate_testbed.progress import BedError
 from quorate_testbed.shell import CommandError
 from quorate_testbed.suite import machine, planning, process_tree, report, summary
-from quorate_testbed.suite.deadline import NEVER, Deadline
+from quorate_testbed.suite.deadline import CLEAN_UP_S, NEVER, Deadline
 from quorate_testbed.suite.parts import WIDTHS, Part, Python, Track
 from quorate_testbed.suite.planning import Plan
 from quorate_testbed.suite.shared_cluster import SharedCluster
@@ -31,6 +31,7 @@ from quorate_testbed.suite.summary import Result, clock
 from quorate_testbed.suite.tiers import Tier
 
 NO_TESTS = 5  # pytest's exit code when it found nothing to run
+CUT_OFF = (2, -signal.SIGINT, -signal.SIGKILL)  # the exit codes of an interrupted or killed pytest
 FAILURE = re.compile(r"(?:FAILED|ERROR) tests/")
 NICENESS = {Tier.TEST: 5, Tier.ALL: 10, Tier.FULL: 10}
 """The nice values of background parts: weights of 335 and 110, against 1024 for other sessions.
@@ -195,7 +196,7 @@ class Runner:
         code = self._execute(part, place, (*tests, f"--durations-file={durations}"), log)
         if code == NO_TESTS:
             return failed if part.may_be_empty else [*failed, "no tests"]
-        was_cut_off = code == -signal.SIGKILL and time.time() >= self._deadline.end_s
+        was_cut_off = code in CUT_OFF and time.time() >= self._deadline.end_s
         has_failed = summary.has_failure(durations) if was_cut_off else code != 0
         return [*failed, "pytest"] if has_failed else failed
 
@@ -277,8 +278,10 @@ class Runner:
             output.seek(start)
             while not has_ended:
                 time.sleep(POLL_S)
-                has_ended = _has_exited(process) or time.time() >= self._deadline.end_s
-                if self._stopping.is_set() and not (is_interrupted or has_ended):
+                late_s = time.time() - self._deadline.end_s
+                has_ended = _has_exited(process) or late_s >= CLEAN_UP_S
+                must_stop = self._stopping.is_set() or late_s >= 0
+                if must_stop and not (is_interrupted or has_ended):
                     is_interrupted = True
                     os.killpg(process.pid, signal.SIGINT)
                 *lines, rest = (rest + output.read()).split(b"\n")
