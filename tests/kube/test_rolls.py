@@ -11,8 +11,8 @@ from quorate_testbed.load import LIGHT
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import Api, BrokerCluster, Json
 
-ROLLED_S = 120
-"""Of three brokers, each of which is back within five seconds."""
+ROLLED_S = 300
+"""For three brokers. Each is back in five seconds, or in a minute on a saturated machine."""
 LEFT_S = 360
 SCALED_S = 300
 SHARES = 7

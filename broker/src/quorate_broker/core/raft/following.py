@@ -68,6 +68,8 @@ def on_heartbeat(state: State, sender: Peer, message: Heartbeat) -> None:
         state.send(sender, HeartbeatReply(state.term, -1, -1))
         return
     accept_leader(state, sender, message.term)
+    if message.commits_whole_log:
+        state.leader_commit = max(message.commit, state.leader_commit or 0)
     _update_commit(state, message.commit)
     if message.nonce and message.nonce == state.nonce and state.recovery_index is None:
         state.recovery_index = message.last_index

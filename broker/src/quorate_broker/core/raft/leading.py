@@ -269,9 +269,10 @@ def _send_heartbeat(state: State, peer: Peer, follower: Progress, quiesce: bool)
     if not quiesce:
         follower.quiesced = False
     may_recover = follower.nonce and follower.confirm_after_ms is None
-    recovering = (follower.nonce, state.log.last_index) if may_recover else (0, -1)
+    nonce = follower.nonce if may_recover else 0
+    last_index = state.log.last_index
     shared = shared_heartbeats.can_share(state, state.leading)
-    state.send(peer, Heartbeat(state.term, commit, at_ms, quiesce, *recovering, shared))
+    state.send(peer, Heartbeat(state.term, commit, at_ms, quiesce, nonce, last_index, shared))
     shared_heartbeats.record_heartbeat(state, follower)
 
 

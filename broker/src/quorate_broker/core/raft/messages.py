@@ -184,6 +184,11 @@ class Heartbeat(msgspec.Struct, frozen=True, array_like=True, tag=7):
     last_index: Index = -1
     shared: bool = False
 
+    @property
+    def commits_whole_log(self) -> bool:
+        """Whether `commit` is the end of the leader's log, and therefore its own commit index."""
+        return self.quiesce or 0 <= self.last_index == self.commit
+
 
 class HeartbeatReply(msgspec.Struct, frozen=True, array_like=True, tag=8):
     """A follower's reply. It repeats `received` and `match` in case an `AppendReply` was lost.

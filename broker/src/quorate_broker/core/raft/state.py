@@ -159,8 +159,9 @@ class State:
         log."""
         self.acked = -1
         self.leader_commit: int | None = None
-        """The highest commit index that this follower has received in an append. Heartbeats do not
-        count, because their commit index is capped at the follower's own progress."""
+        """The highest commit index that this follower has received from a leader. A heartbeat caps
+        that index at the follower's own progress, so it counts only if it commits the whole log. An
+        idle leader may send nothing else to a follower that has restarted."""
         self.ack_due = False
         self.began_empty = False
         """Whether the leader's snapshot had no members. A group that `quorum_recovery` has begun on
