@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import sys
 import threading
@@ -19,11 +20,15 @@ from quorate_testkit.broker.clients import clients
 pytestmark = pytest.mark.process
 
 PARTITIONS = 6
+INTERVALS = (
+    "group.consumer.min.heartbeat.interval.ms=1000",
+    "group.consumer.heartbeat.interval.ms=1000",
+)
+"""librdkafka also takes the heartbeat interval as the timeout of a heartbeat."""
 SETTINGS = (
-    "group.consumer.min.session.timeout.ms=5000",
-    "group.consumer.session.timeout.ms=5000",
-    "group.consumer.min.heartbeat.interval.ms=100",
-    "group.consumer.heartbeat.interval.ms=200",
+    *INTERVALS,
+    "group.consumer.min.session.timeout.ms=10000",
+    "group.consumer.session.timeout.ms=10000",
 )
 JOIN_AND_STAY = """
 import sys, confluent_kafka
@@ -118,9 +123,18 @@ class Readers:
         assert sorted({*read}) == sorted(wanted)
         assert {value for value in wanted if read.count(value) > 1} <= unsure
 
+    def list_targets(self) -> list[int]:
+        """The number of partitions in each member's target assignment."""
+        return [len(one.target_assignment.topic_partitions) for one in self.describe().members]
+
     def describe(self) -> Any:
+        """librdkafka does not ask again if the coordinator moves during the request."""
         client = AdminClient({"bootstrap.servers": self.cluster.bootstrap})
-        return client.describe_consumer_groups([self.group])[self.group].result(30)
+        return processes.eventually(
+            lambda: client.describe_consumer_groups([self.group])[self.group].result(30),
+            "the coordinator describes the group",
+            retried=(confluent_kafka.KafkaException,),
+        )
 
 
 def type_name(value: object) -> str:
@@ -188,6 +202,30 @@ def test_the_partitions_of_a_killed_member_go_to_another(readers: Readers) -> No
     readers.wait_read(60)
 
 
+def test_a_member_learns_of_a_revocation_although_its_heartbeat_timed_out(tmp_path) -> None:
+    """librdkafka waits one interval for a response, and then repeats the same short request."""
+    with processes.cluster(tmp_path, nodes=1, settings=INTERVALS) as cluster:
+        create(cluster, "late")
+        readers = Readers(cluster, "late", "late")
+        command = [sys.executable, "-c", JOIN_AND_STAY, cluster.bootstrap, "late", "late"]
+        pipe = subprocess.PIPE
+        with subprocess.Popen(command, stdout=pipe, stderr=pipe, text=True) as first:
+            try:
+                assert "6\n" in first.stdout
+                first.send_signal(signal.SIGSTOP)
+                readers.join()
+                processes.eventually(lambda: readers.list_targets() == [3, 3], "new targets")
+                cluster.signal(1, signal.SIGSTOP)
+                first.send_signal(signal.SIGCONT)
+                assert any("Timed out ConsumerGroupHeartbeat" in line for line in first.stderr)
+                cluster.signal(1, signal.SIGCONT)
+                readers.wait_shares(3)
+            finally:
+                first.kill()
+                for member in readers.members:
+                    member.close()
+
+
 def test_a_regular_expression_finds_topics_that_are_made_later(
     cluster: processes.Cluster,
 ) -> None:
@@ -205,10 +243,11 @@ def test_a_regular_expression_finds_topics_that_are_made_later(
 
 @pytest.mark.parametrize("client", [clients.Confluent(), clients.AioKafka()], ids=type_name)
 def test_older_clients_share_the_partitions_with_a_newer_one(
-    readers: Readers, client: clients.Joining
+    readers: Readers, client: clients.Joining, request: pytest.FixtureRequest
 ) -> None:
     """The group goes over to the newer protocol, and back when the newer client has left."""
     old = client.join(readers.cluster.bootstrap, readers.group, readers.topic)
+    request.addfinalizer(old.close)
     read: list[int] = []
 
     def poll() -> int:
@@ -218,8 +257,7 @@ def test_older_clients_share_the_partitions_with_a_newer_one(
     processes.eventually(lambda: poll() == 6, "the older client has all partitions")
     assert readers.describe().type.name == "CLASSIC"
     new = readers.join()
-    processes.eventually(lambda: poll() == 3, "it shares them")
-    readers.wait_shares(3)
+    processes.eventually(lambda: poll() == len(new.assignment) == 3, "it shares them")
     assert readers.describe().type.name == "CONSUMER"
     readers.write(range(60))
     processes.eventually(lambda: poll() and len(new.read) + len(read) >= 60, "all are read")
@@ -230,7 +268,6 @@ def test_older_clients_share_the_partitions_with_a_newer_one(
     readers.members.clear()
     processes.eventually(lambda: poll() == 6, "it has all partitions again")
     assert readers.describe().type.name == "CLASSIC"
-    old.close()
 
 
 def test_a_group_goes_on_with_another_coordinator(readers: Readers) -> None:

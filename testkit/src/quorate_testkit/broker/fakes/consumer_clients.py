@@ -31,10 +31,10 @@ class Client:
         self.epoch = 0
         self.owned: frozenset[Partition] = frozenset()
         self.repeats_all = True
-        """Whether the next heartbeat has all fields, as on joining or after a lost response."""
+        """Whether the next heartbeat has all fields, as on joining."""
 
     def request(self, **more: Any) -> ConsumerHeartbeat:
-        """Builds the next heartbeat. It has all fields only on joining or after a lost response."""
+        """Builds the next heartbeat. Like librdkafka's, it is short even after a lost response."""
         fields: dict[str, Any] = {"owned": self.owned}
         if self.repeats_all or self.epoch == 0:
             fields |= {"topics": self.topics, "rebalance_timeout_ms": REBALANCE_MS, **self.more}
@@ -52,9 +52,9 @@ class Client:
                 raise
             self.epoch, self.owned = 0, frozenset()
             return None
-        self.repeats_all = response_is_lost
         if response_is_lost:
             return None
+        self.repeats_all = False
         self.epoch = reply.epoch
         if reply.assigned is not None:
             self.owned = reply.assigned

@@ -99,6 +99,23 @@ def test_a_member_whose_response_was_lost_may_repeat_its_epoch(bench: Bench) -> 
     assert reply.epoch == 3
 
 
+@pytest.mark.parametrize("fails_over", [False, True])
+def test_an_assignment_is_repeated_until_the_member_confirms_it(bench: Bench, fails_over) -> None:
+    a, b = Client(bench, "a", "t"), Client(bench, "b", "t")
+    for member in a, a, b:
+        member.beat()
+    for member in a, b:  # one loses partitions and one gains them, without a new epoch
+        member.beat(response_is_lost=True, owned=None)
+        if fails_over:
+            bench.fail_over()
+        member.beat(owned=None)
+        assert len(member.owned) == 2
+        member.beat()
+        assert bench.call(member.request(owned=None)).assigned is None
+    assert bench.call(b.request(owned=frozenset())).assigned == b.owned, "it reports others"
+    assert state(bench) == "Stable"
+
+
 def test_silent_members_time_out_together(bench: Bench) -> None:
     clients = [Client(bench, name, "t") for name in "abc"]
     settle(clients)

@@ -34,6 +34,16 @@ def test_only_added_partitions_start_at_their_first_record(bench, epochs):
     assert [start_of(bench, one) for one in (3, 0, 2, 1)] == [0, END, 0, END]
 
 
+def test_a_member_that_has_missed_a_response_gets_the_added_partition_again(bench):
+    joined = bench.call(commands.ShareHeartbeat("g", "a", 0, topics=frozenset("t")))
+    bench.topics.create("t", 3)
+    bench.pass_time(5_000)
+    lost, repeated = (bench.call(commands.ShareHeartbeat("g", "a", joined.epoch)) for _ in range(2))
+    assert len(lost.assigned) == 3
+    assert repeated == lost
+    assert bench.call(commands.ShareHeartbeat("g", "a", lost.epoch)).assigned is None
+
+
 def test_a_group_whose_offsets_came_from_elsewhere_skips_nothing(bench):
     bench.topics.create("t", 3)
     bench.call(commands.MoveShareOffsets("g", (("t", 0, bench.topics.topics["t"].id, 5),)))

@@ -132,7 +132,7 @@ async def test_members_join_are_shown_and_leave(node: Node) -> None:
     (topic,) = joined.assignment.topic_partitions
     assert list(topic.partitions) == [0]
     assert (await node.heartbeat("b")).assignment is not None, "both have the partition"
-    same = await node.heartbeat(epoch=1, subscribed_topic_names=None)
+    same = await node.heartbeat(epoch=2, subscribed_topic_names=None)
     assert (same.member_epoch, same.assignment) == (3, None)
 
     request = share_group_describe.ShareGroupDescribeRequest(

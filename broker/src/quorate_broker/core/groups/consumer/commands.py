@@ -46,7 +46,7 @@ class ConsumerHeartbeat(GroupCommand["ConsumerHeartbeatReply"]):
 
 @dataclass(frozen=True, slots=True)
 class ConsumerHeartbeatReply:
-    """The member's epoch, and its partitions if they have changed."""
+    """The member's epoch, and its partitions unless it is known to have them."""
 
     member_id: str
     epoch: int

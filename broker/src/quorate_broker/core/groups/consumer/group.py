@@ -2,8 +2,8 @@
 
 The state changes only in `replay`: `manager` writes records, and the code that runs the state
 machine replays them immediately. The `_ms` and `_version` fields of `ConsumerGroup` record when
-work was last done, so that the work is not repeated. These fields are kept only in memory, and are
-reset when the coordinator changes. Next: `manager`.
+work was last done, so that the work is not repeated. These fields and `confirmed` are kept only in
+memory, and are reset when the coordinator changes. Next: `manager`.
 """
 
 from __future__ import annotations
@@ -54,6 +54,7 @@ class ConsumerGroup:
         "assigned_ms",
         "changed_ms",
         "checked_version",
+        "confirmed",
         "epoch",
         "group_id",
         "interests",
@@ -85,6 +86,8 @@ class ConsumerGroup:
         self.targets: dict[str, frozenset[Partition]] = {}
         self.owners: dict[Partition, str] = {}
         """Partition -> the member that owns it or has not revoked it yet."""
+        self.confirmed: set[str] = set()
+        """The members that have reported their current assignment as the partitions they own."""
         self.regexes: dict[str, ResolvedRegex] = {}
         self.assigned_ms = NEVER_MS
         """The monotonic time at which the target assignment was last computed."""
@@ -188,6 +191,7 @@ class ConsumerGroup:
                 del self.interests[before.interest]
         if member is None:
             self.members.pop(member_id, None)
+            self.confirmed.discard(member_id)
         else:
             self.members[member_id] = member
             self._subscription_bytes += _measure(member)

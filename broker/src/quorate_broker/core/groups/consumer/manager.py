@@ -217,12 +217,13 @@ class ConsumerGroups:
         change = Change(before, member, replaced)
         member = self._membership.advance(result, group, change, command.owned, command.may_see)
         shows_all = command.epoch == JOIN_EPOCH or command.is_complete
-        changed = member.assigned.keys() != before.assigned.keys()
+        _track_confirmation(group, before, member, command)
+        is_known = member.member_id in group.confirmed
         reply = ConsumerHeartbeatReply(
             member_id=member.member_id,
             epoch=member.epoch,
             heartbeat_interval_ms=self._membership.heartbeat_interval_ms(result, group),
-            assigned=frozenset(member.assigned) if shows_all or changed else None,
+            assigned=frozenset(member.assigned) if shows_all or not is_known else None,
         )
         result.answer(ticket, reply)
 
@@ -336,6 +337,21 @@ def _check_epoch(member: Member, command: ConsumerHeartbeat) -> None:
             f"member {member.member_id} is in epoch {member.epoch}, not {command.epoch}: "
             "give up all partitions and join again",
         )
+
+
+def _track_confirmation(
+    group: ConsumerGroup, before: Member, member: Member, command: ConsumerHeartbeat
+) -> None:
+    """Record whether the member is known to have its assignment. Until then, responses repeat it.
+
+    librdkafka waits only one heartbeat interval for a response, and its next heartbeat does not
+    reveal that it has missed one.
+    """
+    assigned = member.assigned.keys()
+    if assigned != before.assigned.keys() or command.owned not in (None, assigned):
+        group.confirmed.discard(member.member_id)
+    elif command.owned is not None:
+        group.confirmed.add(member.member_id)
 
 
 def _update(member: Member, command: ConsumerHeartbeat) -> Member:

@@ -193,7 +193,8 @@ class ShareGroups:
                 group.assigned_ms = result.now_ms
         self._restart_session(result, group, command.member_id)
         own = targets[command.member_id]
-        is_new = command.epoch == JOIN_EPOCH or group.sent.get(command.member_id) != own
+        has_missed_response = command.epoch != group.epochs.get(command.member_id)
+        is_new = has_missed_response or group.sent.get(command.member_id) != own
         group.sent[command.member_id] = own
         group.epochs[command.member_id] = epoch
         interval_ms = self._group_setting(group, SHARE_HEARTBEAT_INTERVAL)

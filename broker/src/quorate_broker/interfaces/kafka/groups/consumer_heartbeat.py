@@ -1,7 +1,7 @@
 """ConsumerGroupHeartbeat (68): join, stay in, or leave a KIP-848 consumer group.
 
-The response has the member's epoch, and the member's assignment if it has changed. The rules are in
-`groups.consumer.manager`. Next: `consumer_describe`.
+The response has the member's epoch, and its assignment until the member has confirmed that. The
+rules are in `groups.consumer.manager`. Next: `consumer_describe`.
 """
 
 from __future__ import annotations
