@@ -62,6 +62,8 @@ while not is_last:
     try:
         connection.request("POST", sys.argv[2], b"{}", {"content-type": "application/json"})
         statuses.append(connection.getresponse().status)
+    except ConnectionResetError:
+        statuses.append("reset")
     except OSError as error:
         statuses.append(repr(error))
     connection.close()
@@ -181,7 +183,12 @@ def test_an_upgrade_and_its_rollback_restart_only_what_they_must(
             run_operator(kubectl, charts.OPERATOR, "dev")
             eventually(lambda: is_closed(cluster), deadline_s=2 * SETTLED_S, what="mutual TLS")
             cluster.settle()
-        assert set(json.loads(posted.result())) == {200}, "no request over HTTP has failed"
+        statuses = json.loads(posted.result())
+        assert set(statuses) - {"reset"} == {200}, "no request over HTTP has failed"
+        # A stopping pod of 0.7.0 resets the connections whose request it has not read yet, whether
+        # it has accepted them or not. Later versions answer them: see `web.serve`.
+        assert statuses.count("reset") <= len(cluster.pods("flanking"))
+        assert statuses[-1] == 200
         load.goes_on()
         edit_without_restart(cluster)
 

@@ -39,6 +39,9 @@ RATE = 8_000
 """A quota in bytes per second, which a single `LINE` exceeds even when it is compressed."""
 WRITES, READS = "producer_byte_rate", "consumer_byte_rate"
 WAIT_S = 120
+FAILED_HANDSHAKES = (httpx.ConnectError, httpx.ReadError)
+"""On a busy machine, a handshake can exceed the broker's time limit. With TLS 1.3, the client may
+notice that only when it reads. An established connection ends with another error."""
 
 
 class DeniedError(Exception):
@@ -195,7 +198,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 def succeed(site: Site, name: str) -> None:
     def attempt() -> bool:
-        with contextlib.suppress(httpx.ConnectError):  # nothing was sent, so a client tries again
+        with contextlib.suppress(*FAILED_HANDSHAKES):  # no request arrived, so a client tries again
             return ENTRY_POINTS[name].use(site, name)
         return False
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import socket
 
 import httpx
 import pytest
@@ -74,7 +75,17 @@ async def test_a_failed_import_is_repeated_while_the_client_waits(port, monkeypa
     assert "Too many open files" in caplog.text
 
 
-async def test_a_stop_does_not_wait_for_the_app(port):
+async def test_a_first_client_that_connects_just_before_the_stop_is_answered(port, monkeypatch):
+    monkeypatch.setattr(first_use, "LOAD_SECONDS", 600)
+    with socket.socket() as client:
+        async with first_use.serving(Loader().load, HOST, port):
+            client.connect((HOST, port))
+            client.sendall(b"GET / HTTP/1.1\r\nHost: here\r\n\r\n")
+        assert client.recv(1 << 10).startswith(b"HTTP/1.1 200 ")
+
+
+async def test_a_stop_waits_for_the_app_only_for_a_limited_time(port, monkeypatch):
+    monkeypatch.setattr(first_use, "LOAD_SECONDS", 0.05)
     has_begun = asyncio.Event()
 
     async def hang() -> Starlette:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from quorate_broker.interfaces.web import BACKLOG
 from quorate_broker.shared import lazy_imports, waiting
-from quorate_broker.shared.tcp import listening
+from quorate_broker.shared.tcp import listening, traffic
 from quorate_broker.shared.tcp.tls import TlsServer
 
 if TYPE_CHECKING:
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from quorate_broker.interfaces.web.serve import HttpServer
 
 LoadApp = Callable[[], Awaitable["Starlette"]]
+LOAD_SECONDS = 2.0
+"""A node that stops waits at most this long for an app whose first clients have connected."""
 
 
 @contextlib.asynccontextmanager
@@ -32,6 +34,7 @@ async def serving(
 ) -> AsyncIterator[None]:
     """Like `serve.serving`. Raises OSError if the port cannot be bound."""
     server: HttpServer | None = None
+    is_loaded = asyncio.Event()
 
     async def load() -> HttpServer:
         await lazy_imports.prepare("interfaces.web.serve")
@@ -44,6 +47,7 @@ async def serving(
         await _wait_for_client(sockets)
         server = await lazy_imports.retry(f"the HTTP server of port {port}", load)
         server.adopt(sockets)
+        is_loaded.set()
         await server.serve()
 
     with contextlib.ExitStack() as opened:
@@ -55,6 +59,8 @@ async def serving(
             task = group.create_task(serve(), name=f"http {port}")
             try:
                 yield
+                if server is None and any(traffic.is_readable(one.fileno()) for one in sockets):
+                    await waiting.at_most(LOAD_SECONDS, is_loaded.wait())
             finally:
                 if server is None:
                     task.cancel()

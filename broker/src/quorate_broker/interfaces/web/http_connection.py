@@ -37,6 +37,10 @@ few connections, such as those of probes, of the operator and of other brokers."
 _SPARE_PARTS = 16
 """Idle connections are closed early to keep this part of `MAX_SERVED` free."""
 HALF_CLOSED_SECONDS = 3.0
+FIRST_REQUEST_SECONDS = 2.0
+NEXT_REQUEST_SECONDS = 0.25
+"""A server that stops expects a request for so long after a connection has opened, or has got a
+response. Clients know that a server may close a connection that has been idle for longer."""
 
 
 class HttpConnection(RequestFraming):
@@ -58,6 +62,7 @@ class HttpConnection(RequestFraming):
             "has_hung_up": lambda: self._half_closed_at is not None or transport.is_closing(),
         }
         self._header_since: float | None = None
+        self._idle_from = self.loop.time() + FIRST_REQUEST_SECONDS
         super().connection_made(cast(asyncio.Transport, writing.FilledWrites(transport)))
         self._host = tls.host_of(transport)
         self._places.add(self, self._host)
@@ -73,6 +78,18 @@ class HttpConnection(RequestFraming):
         most = self._places.find_limit(self._host, MAX_CONNECTIONS)
         self.limit_concurrency = most if most > MAX_CONNECTIONS else MAX_SERVED
         super().data_received(data)
+
+    def on_response_complete(self) -> None:
+        self._idle_from = self.loop.time() + NEXT_REQUEST_SECONDS
+        super().on_response_complete()
+
+    def expects_request(self, now: float) -> bool:
+        """Whether a request has begun to arrive, or is likely to be on its way."""
+        is_busy = self.cycle is not None and not self.cycle.response_complete
+        if is_busy or self.transport.is_closing():
+            return False
+        is_recent = now < self._idle_from
+        return is_recent or self.has_unparsed_bytes or traffic.has_unread(self.transport)
 
     def eof_received(self) -> bool:  # type: ignore[override]
         """Return True to keep a half-closed connection open for the response."""

@@ -4,6 +4,11 @@ uvicorn's own `Server` handles SIGTERM itself, polls ten times a second whether 
 exits the process when a port is in use. This module instead binds the port first, and raises
 OSError if that fails. `serve` runs as a task of the node's TaskGroup. `close` answers long polls
 immediately, lets other requests finish, and ends `serve`.
+
+A client can repeat a request whose connection was refused, but it cannot know the outcome of one
+whose connection was reset. uvicorn closes every connection that has no complete request header yet,
+and the kernel resets those that wait to be accepted. This module therefore first accepts those, and
+waits briefly for the requests that are on their way.
 """
 
 from __future__ import annotations
@@ -12,7 +17,7 @@ import asyncio
 import contextlib
 import logging
 import socket
-from collections.abc import AsyncIterator, Awaitable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, cast
 
 import uvicorn
@@ -30,6 +35,10 @@ from quorate_broker.shared.tcp.tls import HANDSHAKE_TIMEOUT_S, TlsServer
 
 KEEP_ALIVE_SECONDS = 60
 FINISH_SECONDS = 5
+"""The time for all requests after `close`, including `ARRIVAL_SECONDS`."""
+ARRIVAL_SECONDS = 2
+"""After `close`, the server waits at most this long for the requests that it still expects."""
+ARRIVAL_CHECK_SECONDS = 0.01
 CHECK_SECONDS = 1.0
 
 
@@ -60,8 +69,8 @@ class HttpServer:
                 proxy_headers=False,
                 backlog=BACKLOG,
                 timeout_keep_alive=KEEP_ALIVE_SECONDS,
-                timeout_graceful_shutdown=FINISH_SECONDS,
-            )
+            ),
+            tls,
         )
         logging.getLogger("uvicorn.error").setLevel(logging.WARNING)
 
@@ -125,7 +134,8 @@ class HttpServer:
             bound.close()
 
     def close(self) -> None:
-        """Stop accepting connections, and answer long polls. Other requests may finish."""
+        """Stop accepting connections, and answer long polls. Other requests may still arrive on
+        the open connections, and may finish."""
         closing = getattr(self._app.state, "closing", None)
         if isinstance(closing, asyncio.Event):
             closing.set()
@@ -151,8 +161,9 @@ async def serving(
 
 
 class _Server(uvicorn.Server):
-    def __init__(self, config: uvicorn.Config) -> None:
+    def __init__(self, config: uvicorn.Config, tls: TlsServer | None) -> None:
         super().__init__(config)
+        self._tls = tls
         self.servers: list[asyncio.base_events.Server] = []
         self._stopping = asyncio.Event()
 
@@ -161,9 +172,33 @@ class _Server(uvicorn.Server):
         self._stopping.set()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        for server in self.servers:
-            await listening.stop_accepting(server)
+        loop = asyncio.get_running_loop()
+        began_s = loop.time()
+        await self.on_tick(0)  # `main_loop` may never have run
+        self.server_state.lame_duck = True  # each response now announces the end of its connection
+        for connection in self._list_connections():
+            connection.retire(within=0)
+        await listening.close_after_queued(self.servers, self._make_protocol, BACKLOG)
+        until_s = began_s + ARRIVAL_SECONDS
+        while loop.time() < until_s and self._expects_request(loop.time()):  # noqa: ASYNC110 - brief
+            await asyncio.sleep(ARRIVAL_CHECK_SECONDS)
+        if self._tls is not None:
+            self._tls.close()
+        self.config.timeout_graceful_shutdown = max(0, FINISH_SECONDS - int(loop.time() - began_s))
         await super().shutdown(sockets)
+
+    def _make_protocol(self) -> asyncio.Protocol:
+        make: Callable[..., asyncio.Protocol] = self.config.http_protocol_class
+        return make(
+            config=self.config, server_state=self.server_state, app_state=self.lifespan.state
+        )
+
+    def _list_connections(self) -> list[HttpConnection]:
+        return cast(list[HttpConnection], list(self.server_state.connections))
+
+    def _expects_request(self, now: float) -> bool:
+        has_handshakes = self._tls is not None and self._tls.has_handshakes
+        return has_handshakes or any(one.expects_request(now) for one in self._list_connections())
 
     def abandon(self) -> None:
         """Close what is still open after a cancelled `serve`."""
@@ -182,7 +217,6 @@ class _Server(uvicorn.Server):
         loop = asyncio.get_running_loop()
         while not self.should_exit:
             await self.on_tick(0)
-            for connection in list(self.server_state.connections):
-                assert isinstance(connection, HttpConnection)
+            for connection in self._list_connections():
                 connection.close_if_stalled(loop.time())
             await waiting.at_most(CHECK_SECONDS, self._stopping.wait())

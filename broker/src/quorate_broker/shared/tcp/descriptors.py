@@ -65,6 +65,20 @@ def limit_server(
     sockets[:] = limit_sockets(sockets, is_for_clients, hold)
 
 
+def accept_queued(server: asyncio.Server, most: int) -> list[socket.socket]:
+    """Accepts the connections that wait, without the limit on those of one pass."""
+    accepted = []
+    for listener in getattr(server, "_sockets", None) or ():
+        for _ in range(most):
+            try:
+                accepted.append(listener.accept_in_any_pass()[0])
+            except ConnectionAbortedError:
+                continue
+            except OSError:  # none is left, or no file descriptor is
+                break
+    return accepted
+
+
 class _Port:
     def __init__(self, is_for_clients: bool, hold: Hold | None) -> None:
         self.hold = hold
@@ -109,6 +123,10 @@ class _LimitedSocket(socket.socket):
             connection, address = self._accept_next()
             if hold is None or not hold(connection, address[0]):
                 return connection, address
+
+    def accept_in_any_pass(self) -> tuple[socket.socket, Any]:
+        self._accepted = 0
+        return self.accept()
 
     def _accept_next(self) -> tuple[socket.socket, Any]:
         accepted = self._accepted

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from quorate_broker.shared.tcp import descriptors
 
@@ -82,6 +82,30 @@ async def stop_accepting(server: asyncio.Server) -> None:
     if any(were_accepting):
         await asyncio.sleep(0)  # creates the transports
         await asyncio.sleep(0)  # calls `connection_made`
+
+
+async def close_after_queued(
+    servers: Sequence[asyncio.Server], make_protocol: Callable[[], asyncio.Protocol], backlog: int
+) -> None:
+    """Close servers on the sockets of `bind`, and serve the connections that wait to be accepted.
+
+    The kernel resets those when their socket closes, so nothing may run between the last `accept`
+    and `close`. Only a connection whose TCP handshake is under way at that moment is still reset.
+    """
+
+    async def serve(connection: socket.socket) -> None:
+        try:
+            await asyncio.get_running_loop().connect_accepted_socket(make_protocol, connection)
+        except OSError:  # its client has left
+            connection.close()
+
+    for server in servers:
+        await stop_accepting(server)
+    queued = []
+    for server in servers:
+        queued += descriptors.accept_queued(server, 2 * backlog)  # kernels queue a few more
+        server.close()
+    await asyncio.gather(*map(serve, queued))
 
 
 def _open(family: int, proto: int, address: tuple[str | int, ...], backlog: int) -> socket.socket:

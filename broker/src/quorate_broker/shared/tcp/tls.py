@@ -250,6 +250,10 @@ class TlsServer:
         return self._endpoint.has_place(host)
 
     @property
+    def has_handshakes(self) -> bool:
+        return bool(self._endpoint.handshakes)
+
+    @property
     def loaded(self) -> tuple[LoadedFile, ...]:
         """The certificate files that are in use."""
         return self._context.loaded

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import asyncio.trsock
+import select
 
 from quorate_broker.shared import portability
 
@@ -26,6 +27,21 @@ def count_moved(transport: asyncio.BaseTransport) -> int:
     """Return the bytes that have arrived so far, in both directions."""
     found = _read(transport)
     return found.acknowledged + found.received
+
+
+def has_unread(transport: asyncio.BaseTransport) -> bool:
+    """Whether the kernel has received something that the event loop has not read yet."""
+    connection = transport.get_extra_info("socket")
+    return isinstance(connection, asyncio.trsock.TransportSocket) and is_readable(
+        connection.fileno()
+    )
+
+
+def is_readable(handle: int) -> bool:
+    """Whether a socket has bytes or an error to read, or a connection to accept."""
+    poll = select.poll()
+    poll.register(handle, select.POLLIN)
+    return bool(poll.poll(0))
 
 
 def _read(transport: asyncio.BaseTransport) -> portability.TcpTraffic:
