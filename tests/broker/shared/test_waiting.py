@@ -1,11 +1,27 @@
 """The ways in which a task waits, in virtual time."""
 
 import asyncio
+import subprocess
+import sys
 
 import pytest
 
 from quorate_broker.shared import waiting
 from quorate_testkit.broker.fakes import virtual_time
+
+ROUNDS_DURING_AN_IMPORT = """
+import asyncio, sys
+from quorate_broker.shared import waiting
+
+def run_rounds(frame, event, _):
+    if frame.f_code.co_name == "__init__" and "Awaitable" in repr(frame.f_locals.get("cls")):
+        asyncio.run(waiting.at_most(0.001, waiting.every(0, lambda: None, at_once=True)))
+        print("ran")
+
+sys.settrace(run_rounds)
+import starlette.requests
+"""
+"""The trace function stands for the event loop, which may run at any step of a thread's import."""
 
 
 def now_s():
@@ -56,3 +72,10 @@ def test_rounds_do_not_overlap_and_an_unexpected_error_ends_them(at_once, expect
     with pytest.raises(ZeroDivisionError):
         virtual_time.run(waiting.every(2, work, at_once=at_once))
     assert began == expected
+
+
+def test_rounds_go_on_while_a_thread_imports_the_http_server():
+    command = [sys.executable, "-c", ROUNDS_DURING_AN_IMPORT]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert "ran" in done.stdout

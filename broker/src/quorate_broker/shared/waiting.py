@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import inspect
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import NoReturn
@@ -96,6 +95,15 @@ async def retry[T, E: Exception](
         await asyncio.sleep(pause_s)
 
 
+async def for_result(returned: object) -> object:
+    """Return the result of a call of a function or a coroutine function.
+
+    `inspect.isawaitable` is not safe here. While a thread imports Starlette, a half-built protocol
+    makes every type count as an `Awaitable`, and Python caches that answer forever.
+    """
+    return await returned if hasattr(returned, "__await__") else returned
+
+
 async def every(
     interval_s: float, work: Callable[[], object], *, at_once: bool = False
 ) -> NoReturn:
@@ -106,8 +114,7 @@ async def every(
     if not at_once:
         await asyncio.sleep(interval_s)
     while True:
-        if inspect.isawaitable(result := work()):
-            await result
+        await for_result(work())
         await asyncio.sleep(interval_s)
 
 

@@ -14,6 +14,7 @@ import tempfile
 
 from quorate_broker.shared import native
 from quorate_testbed import native as native_build
+from quorate_testkit.broker import earlier_python
 from quorate_testkit.cache import cache, publish
 
 
@@ -100,6 +101,7 @@ def source_of(revision: str, folder: pathlib.Path) -> pathlib.Path:
     source.mkdir(parents=True, exist_ok=True)
     (source / PACKAGE).unlink(missing_ok=True)
     (source / PACKAGE).symlink_to(_extract_once(revision) / SOURCE / PACKAGE)
+    shutil.copy(earlier_python.__file__, source / "sitecustomize.py")
     return source
 
 

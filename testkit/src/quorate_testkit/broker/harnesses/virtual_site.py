@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import inspect
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 import httpx
 
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.interfaces.admin import app as admin_app
@@ -18,6 +18,7 @@ from quorate_broker.interfaces.client import address, connection
 from quorate_broker.interfaces.client.gateway import Gateway
 from quorate_broker.interfaces.client.network import Dialer, NetworkTransport
 from quorate_broker.node.main import Node
+from quorate_broker.shared import waiting
 from quorate_broker.shared.clock import Clock
 from quorate_testkit.broker.clients.topic_client import TopicClient
 from quorate_testkit.broker.simulation.whole.cluster import Cluster
@@ -32,8 +33,7 @@ async def until(check: Callable[[], Any], what: str = "", within_s: float = 60.0
     now = asyncio.get_running_loop().time
     end_s = now() + within_s
     while True:
-        found = check()
-        if found := await found if inspect.isawaitable(found) else found:
+        if found := await waiting.for_result(check()):
             return found
         assert now() < end_s, f"{what or 'the condition'}: not within {within_s:g} s"
         await asyncio.sleep(_POLL_S)
@@ -109,6 +109,19 @@ class Site(TopicClient):
     def _links_with(self, other: Site) -> set[tuple[str, str]]:
         links = {(a.address, b.address) for a in self.machines for b in other.machines}
         return links | {(b, a) for a, b in links}
+
+    # -- deleted topics
+
+    async def delete_for_now(self, topic: str) -> str:
+        """Deletes a topic, and returns the id that `undelete` takes."""
+        topic_id = (await self.gateway.topic_ids([topic]))[topic]
+        await self.delete(topic)
+        return str(topic_id)
+
+    async def undelete(self, topic_id: str, name: str) -> None:
+        """Restores a deleted topic under this name, and waits for a leader."""
+        await self.call(lambda node: node.context.controller(commands.RestoreTopic(topic_id, name)))
+        await self.wait_for(name)
 
     # -- the inside of brokers
 

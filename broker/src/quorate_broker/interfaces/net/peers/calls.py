@@ -19,7 +19,6 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import inspect
 import typing
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
@@ -30,6 +29,7 @@ import msgspec
 
 from quorate_broker.interfaces.net.peers.peers import REQUEST_TIMEOUT_MS, NoResponse, Peers
 from quorate_broker.interfaces.net.peers.rpc import Buffer
+from quorate_broker.shared import waiting
 from quorate_broker.shared.errors import ErrorCode, KafkaError, still_starting
 
 
@@ -90,8 +90,7 @@ class _Served:
 
     async def run(self, request: Any, bulk: memoryview) -> Any:
         try:
-            response = self.handler(request, bulk)
-            return await response if inspect.isawaitable(response) else response
+            return await waiting.for_result(self.handler(request, bulk))
         except (msgspec.MsgspecError, ValueError) as error:  # such as a topic ID that is no UUID
             raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
 
