@@ -252,3 +252,17 @@ def test_whatever_the_header_says_what_is_taken_can_be_read(
         return
     times = [header.base_timestamp + record.timestamp_delta for record in batch.records(taken)]
     assert header.max_timestamp == max(-1, *times)
+
+
+@pytest.mark.parametrize(("key", "natively"), [(b"k", False), (None, RULES.checks_natively)])
+def test_many_headers_are_not_walked_on_the_event_loop(key: bytes | None, natively: bool) -> None:
+    """The extension is fast enough, but Python walks again to name a record without a key."""
+    data = built([Record(key, b"v", (("a", b"b"),) * 5_000)])
+    chosen = rules(needs_keys=True, checks_natively=natively)
+    assert admission.admit_cheap(data, chosen, NOW_MS) is None
+    assert admission.admit(data, RULES, NOW_MS)[1].count == 1
+
+
+def test_a_batch_with_the_most_cheap_records_is_checked_on_the_event_loop() -> None:
+    data = built([Record(b"k", b"v", (("a", b"b"),) * 5)] * admission.CHEAP_RECORDS)
+    assert admission.admit_cheap(data, rules(checks_natively=False), NOW_MS) is not None

@@ -104,3 +104,26 @@ def test_a_skipped_record_needs_a_valid_length(payload: bytes) -> None:
     good = bytes(records.encode([Record(None, None)]))
     with pytest.raises(RecordError):
         list(record_stream.in_steps([good + payload], 2, 1 << 20, 2))
+
+
+def test_the_headers_of_large_records_equal_what_was_encoded():
+    for seed in range(30):
+        source = random.Random(seed)
+        names = source.choices(["", "h", "\udcff", "n" * 63, "n" * 64], k=100)
+        values = source.choices([None, b"", b"\x01", bytes(63), bytes(64)], k=100)
+        headers = tuple(zip(names, values, strict=True))
+        made = [Record(None, b"v", headers[at:], 0, at) for at in range(4)]
+        large = record_stream.LargeRecords(cut(bytes(records.encode(made)), source))
+        for at in 0, 2, 3:
+            fields: list[bytes | None] = []
+            for part in filter(None, large.pieces(at)):
+                if isinstance(part, record_stream.ShortHeaders):
+                    fields += flatten(part.headers)
+                else:
+                    fields.append(None if part.size < 0 else part.data)
+            assert fields == [None, b"v", *flatten(made[at].headers)]
+
+
+def flatten(headers: records.Headers) -> list[bytes | None]:
+    pairs = ((name.encode(errors="surrogateescape"), value) for name, value in headers)
+    return [*itertools.chain.from_iterable(pairs)]

@@ -129,7 +129,7 @@ def test_bytes_behind_the_last_record_are_refused(walk: Walker) -> None:
 
 def test_a_long_walk_pauses(walk: Walker) -> None:
     pauses: list[None] = []
-    count = 3 * walker.STEP
+    count = 3 * walker.STEP + 1
     payload = records.encode([Record(b"k", b"v")] * count)
     walk([payload], count, pause=lambda: pauses.append(None))
     assert len(pauses) == 3
@@ -152,3 +152,13 @@ def test_the_native_walk_leaves_no_valid_record_to_python(some: list[Record]) ->
     at, index, least = skipped.at, skipped.index, skipped.least_delta
     assert (at, index) == (len(payload), len(some))
     assert least == min(record.timestamp_delta for record in some)
+
+
+@pytest.mark.parametrize("value", [None, b"short", bytes(64)])
+def test_a_walk_pauses_within_the_headers_of_records(walk: Walker, value: bytes | None) -> None:
+    pauses: list[None] = []
+    made = [Record(b"k", b"v", (("name", value),) * (walker.STEP // 2 + 1))] * 6
+    payload = bytes(records.encode(made))
+    chunks = [payload[at : at + 1_001] for at in range(0, len(payload), 1_001)]
+    walk(chunks, len(made), pause=lambda: pauses.append(None))
+    assert len(pauses) == 3

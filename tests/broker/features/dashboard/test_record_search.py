@@ -4,6 +4,7 @@ import random
 import uuid
 from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 import pytest
 from starlette.exceptions import HTTPException
@@ -353,3 +354,18 @@ async def test_a_condition_compares_typed_values_and_the_page_warns_of_a_missing
     assert page["condition_warnings"] == [missing]
     assert "has @.totl." in missing
     assert "they can be M.B or M.A" in ambiguous
+
+
+def test_records_with_many_headers_are_searched_in_steps_and_in_one_further_pass(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    many = (("a", b"b"),) * 10_000
+    made = [Record(None, b"v", (*many, ("last", value))) for value in (b"no", b"trace", b"no")]
+    topic = holding(bytes(batch.build(made, timestamp_ms=1)))
+    unpack = mock.Mock(wraps=batch.unpack)
+    monkeypatch.setattr(batch, "unpack", unpack)
+    (row,) = topic.page(start="oldest", header="last=trace")["rows"]
+    assert (row["offset"], row["header_count"], len(row["headers"])) == (1, 10_001, 32)
+    assert unpack.call_count == 2
+    with pytest.raises(HTTPException, match="more than 10,000 headers"):
+        topic.page(start="offset", offset=1, whole=True)

@@ -35,7 +35,7 @@ however many errors are listed."""
 MAX_RENUMBERED = 100_000
 """A batch with non-consecutive offsets is renumbered if it has at most this many records, and
 rejected otherwise."""
-CHEAP_RECORDS = 2_000
+CHEAP_RECORDS = walker.STEP
 CHEAP_BYTES = 64 * 1024
 """The limits for checking a batch on the event loop. `CHEAP_BYTES` applies only to batches that
 have to be decompressed or recompressed."""
@@ -53,6 +53,10 @@ class RejectedRecords(KafkaError):
 
 class DecompressionLimitError(Exception):
     """A compressed batch would decompress to more than `max_bytes`."""
+
+
+class _LongWalkError(Exception):
+    """The walk over a batch needs more than one step, because its records have many headers."""
 
 
 Writable = bytearray | memoryview
@@ -90,8 +94,8 @@ def has_default_level(rules: AppendRules) -> bool:
 def admit_cheap(buf: Writable, rules: AppendRules, now_ms: int) -> Admitted | None:
     """Like `admit`, but returns None if the check would take more than a millisecond or two.
 
-    The caller then calls `admit` in a separate thread. The uncompressed size of a batch is not
-    known in advance, so this function may return None after it has started to decompress.
+    The caller then calls `admit` in a separate thread. The uncompressed size of a batch and its
+    headers are not known in advance, so this function may return None after it has started.
     """
     if len(buf) < HEADER_SIZE:
         return admit(buf, rules, now_ms)
@@ -101,10 +105,15 @@ def admit_cheap(buf: Writable, rules: AppendRules, now_ms: int) -> Admitted | No
         return None
     if (codec != Codec.NONE or is_rewritten) and len(buf) > CHEAP_BYTES:
         return None
+    max_bytes = CHEAP_BYTES if is_rewritten else 8 * CHEAP_BYTES
     try:
-        return admit(buf, rules, now_ms, CHEAP_BYTES if is_rewritten else 8 * CHEAP_BYTES)
-    except DecompressionLimitError:
+        return admit(buf, rules, now_ms, max_bytes, _refuse_to_pause)
+    except DecompressionLimitError, _LongWalkError:
         return None
+
+
+def _refuse_to_pause() -> None:
+    raise _LongWalkError
 
 
 def admit(
@@ -222,7 +231,7 @@ def _check_records(
     errors: list[tuple[int, str]] = []
     code = ErrorCode.INVALID_RECORD
     chunks = read_chunks(buf, header)
-    for index, (delta, has_key) in enumerate(walker.each_record(chunks, header.count)):
+    for index, (delta, has_key) in enumerate(walker.each_record(chunks, header.count, seen.pause)):
         time_ms = base_ms + delta
         if rules.needs_keys and not has_key:
             reason = "Compacted topic cannot accept message without key."

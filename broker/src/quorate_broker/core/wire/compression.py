@@ -144,15 +144,17 @@ def decompress(codec: int, payload: memoryview, cap: int) -> bytes:
     return b"".join(decompressed(codec, payload, cap))
 
 
-def decompressed(codec: int, payload: memoryview, cap: int) -> Iterator[bytes]:
+def decompressed(
+    codec: int, payload: memoryview, cap: int, block_cap: int | None = None
+) -> Iterator[bytes]:
     """Decompress a payload in chunks. The payload is fully verified only after the last chunk has
-    been read."""
+    been read. `block_cap` is a lower limit for a Snappy block, which is in memory as a whole."""
     reader = _READERS.get(codec)
     if reader is None:
         raise CompressionError(f"unknown codec {codec}")
     left = cap
     try:
-        for chunk in reader(payload, cap):
+        for chunk in reader(payload, block_cap or cap):
             left -= len(chunk)
             if left < 0:
                 raise TooLongError(cap)
@@ -190,8 +192,13 @@ def _gzip(payload: memoryview, cap: int) -> Iterator[bytes]:
 
 
 def _snappy(payload: memoryview, cap: int) -> Iterator[bytes]:
+    for block in _split_snappy(payload):
+        yield from _none(_snappy_block(block, cap), cap)
+
+
+def _split_snappy(payload: memoryview) -> Iterator[memoryview]:
     if payload[: len(_XERIAL_MAGIC)] != _XERIAL_MAGIC:  # librdkafka sends one raw block
-        yield from _none(_snappy_block(payload, cap), cap)
+        yield payload
         return
     at = _XERIAL_HEADER_SIZE
     while at < len(payload):
@@ -201,7 +208,7 @@ def _snappy(payload: memoryview, cap: int) -> Iterator[bytes]:
         at += 4
         if not 0 <= size <= len(payload) - at:
             raise EOFError("cut short")
-        yield from _none(_snappy_block(payload[at : at + size], cap), cap)
+        yield payload[at : at + size]
         at += size
 
 
@@ -256,6 +263,16 @@ def measure_window(codec: int, payload: memoryview) -> int:
     """
     try:
         return _check_zstd_frames(payload) if codec == Codec.ZSTD else 0
+    except _ERRORS:
+        return 0
+
+
+def measure_kept(codec: int, payload: memoryview) -> int:
+    """Like `measure_window`, but for Snappy, return the size of the largest block."""
+    if codec != Codec.SNAPPY:
+        return measure_window(codec, payload)
+    try:
+        return max(map(_snappy_size, _split_snappy(payload)), default=0)
     except _ERRORS:
         return 0
 

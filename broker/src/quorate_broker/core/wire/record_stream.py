@@ -14,16 +14,20 @@ from __future__ import annotations
 import hashlib
 import io
 import itertools
+import sys
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Literal, NamedTuple
 
 import msgspec
 
 from quorate_broker.core.wire import records
-from quorate_broker.core.wire.records import HEADER_BYTES, Record, RecordError
+from quorate_broker.core.wire.records import HEADER_BYTES, Headers, Record, RecordError
 
 RECORD_BYTES = 8 << 20
 """The memory that a broker usually allows for one decoded record."""
+SHOWN_HEADERS = 10_000
+"""A reader that renders or searches each header on a broker's event loop decodes at most so many of
+one record. They take about 20 ms, without a pause."""
 KEY_BYTES = 64 << 10
 """A longer key is identified by its digest. `native/src/compaction/entry.rs` has the same limit."""
 STEP_RECORDS = 250
@@ -33,6 +37,7 @@ _SMALL_BYTES = 4 << 10
 """A record up to this size is always decoded."""
 _VARINT_BYTES = 10
 _STEP_SKIPPED = 2_000
+_STEP_HEADERS = 500
 
 type _Paused[T] = Generator[None, None, T]
 """Work that yields after each chunk that it has consumed."""
@@ -48,10 +53,13 @@ class Outline(msgspec.Struct, frozen=True):
     offset_delta: int
     size: int
 
-    def explain(self, max_bytes: int) -> str:
+    def explain(self, max_bytes: int, max_headers: int | None = None) -> str:
         """Return the reason for an error message, which names the record before it."""
         what = f"{self.size:,} bytes" if self.size > max_bytes else "too many headers"
-        return f"it has {what}; the limit is {max_bytes:,} bytes, with {HEADER_BYTES} per header"
+        limit = f"{max_bytes:,} bytes, with {HEADER_BYTES} per header"
+        if max_headers is not None:
+            limit += f", and {max_headers:,} headers"
+        return f"it has {what}; the limit is {limit}"
 
 
 Field = Literal["key", "value", "header name", "header value"]
@@ -71,6 +79,16 @@ class Piece(NamedTuple):
         return self.start + len(self.data) >= self.size
 
 
+class ShortHeaders(NamedTuple):
+    """Whole headers that follow each other. As pieces, they would take ten times as long."""
+
+    headers: Headers
+
+
+Part = Piece | ShortHeaders | None
+"""None allows a pause while earlier records are passed."""
+
+
 def identify(key: bytes) -> bytes:
     """Return at most `KEY_BYTES` that stand for a key."""
     return key if len(key) <= KEY_BYTES else hashlib.sha256(key).digest()
@@ -82,10 +100,17 @@ def read(chunks: Iterable[bytes], count: int, max_bytes: int) -> Iterator[Record
 
 
 def in_steps(
-    chunks: Iterable[bytes], count: int, max_bytes: int, skipped: int = 0
+    chunks: Iterable[bytes],
+    count: int,
+    max_bytes: int,
+    skipped: int = 0,
+    max_headers: int = sys.maxsize,
 ) -> Iterator[list[Record | Outline]]:
     """Yield the records in lists, each after little work. Within a large record, they are empty,
-    and so they are within the first `skipped` records, of which only the lengths are read."""
+    and so they are within the first `skipped` records, of which only the lengths are read.
+
+    A record with more than `max_headers`, which must be at least 2,048, becomes an outline.
+    """
     source = _Source(chunks)
     for _ in source.skip(skipped):
         yield []
@@ -108,7 +133,8 @@ def in_steps(
             if size <= _SMALL_BYTES:
                 record = source.decode_small()
             else:
-                record = yield from _with_empty_steps(_read_large(source, max_bytes), size)
+                reading = _read_large(source, max_bytes, max_headers)
+                record = yield from _with_empty_steps(reading, size)
             step.append(record)
             count -= 1
             if isinstance(record, Record):
@@ -136,18 +162,34 @@ def outlines(chunks: Iterable[bytes], count: int) -> Iterator[Record]:
         yield Record(key_id, value, (), record.timestamp_delta, record.offset_delta)
 
 
-def pieces(chunks: Iterable[bytes], offset_delta: int) -> Iterator[Piece | None]:
-    """Yield the fields of one record in their order, and None while it passes earlier records."""
-    source = _Source(chunks)
-    source.begin_record()
-    while source.read_deltas()[1] != offset_delta:
-        yield from source.feed(source.left, len)
-        source.begin_record()
-    yield from _read_field(source, "key")
-    yield from _read_field(source, "value")
-    for _ in range(source.read_varint()):
-        yield from _read_field(source, "header name")
-        yield from _read_field(source, "header value")
+def pieces(chunks: Iterable[bytes], offset_delta: int) -> Iterator[Part]:
+    """Yield the fields of one record in their order."""
+    return LargeRecords(chunks).pieces(offset_delta)
+
+
+class LargeRecords:
+    """Reads several records of a batch in `pieces`, in the order of their offsets, in one pass."""
+
+    def __init__(self, chunks: Iterable[bytes]) -> None:
+        self._source = _Source(chunks)
+
+    def pieces(self, offset_delta: int) -> Iterator[Part]:
+        source = self._source
+        while True:
+            yield from source.feed(source.left, len)
+            source.begin_record()
+            if source.read_deltas()[1] == offset_delta:
+                break
+        yield from _read_field(source, "key")
+        yield from _read_field(source, "value")
+        count = source.read_varint()
+        while count > 0:
+            if short := source.read_short_headers(min(count, _STEP_HEADERS)):
+                yield ShortHeaders(short)
+            else:
+                yield from _read_field(source, "header name")
+                yield from _read_field(source, "header value")
+            count -= len(short) or 1
 
 
 def _read_field(source: _Source, field: Field) -> Iterator[Piece]:
@@ -195,15 +237,16 @@ def _with_empty_steps[T](work: _Paused[T], size: int) -> Generator[list[Record |
             yield []
 
 
-def _read_large(source: _Source, max_bytes: int) -> _Paused[Record | Outline]:
+def _read_large(source: _Source, max_bytes: int, max_headers: int) -> _Paused[Record | Outline]:
     size = source.left
     if size > max_bytes:
         return (yield from _read_outline(source))
     collected = io.BytesIO()
     yield from source.feed(size, collected.write)
     fields = collected.getvalue()
+    max_headers = min(max_headers, (max_bytes - size) // HEADER_BYTES)
     try:
-        return records.decode_at(fields, 0, size, (max_bytes - size) // HEADER_BYTES)
+        return records.decode_at(fields, 0, size, max_headers)
     except records.TooManyHeadersError:
         again = _Source([fields])
         again.left = size
@@ -302,6 +345,26 @@ class _Source:
         for _ in self.take(1):  # attributes, unused in v2
             pass
         return self.read_varint(), self.read_varint()
+
+    def read_short_headers(self, count: int) -> Headers:
+        """Decode up to `count` headers of this chunk whose lengths take one byte."""
+        buffer = self._buffer
+        at = self._at
+        end = min(len(buffer), at + self.left)
+        found = []
+        while count and at < end and not (length := buffer[at]) & 0x81:
+            value_at = at + 1 + length // 2  # zigzag encoding, in which 1 stands for null
+            if value_at >= end or ((length := buffer[value_at]) & 0x81 and length != 1):
+                break
+            if (after := value_at + 1 + length // 2) > end:
+                break
+            name = buffer[at + 1 : value_at].decode("utf-8", "surrogateescape")
+            found.append((name, None if length == 1 else buffer[value_at + 1 : after]))
+            at = after
+            count -= 1
+        self.left -= at - self._at
+        self._at = at
+        return tuple(found)
 
     def read_varint(self) -> int:
         if self._at + _VARINT_BYTES > len(self._buffer):

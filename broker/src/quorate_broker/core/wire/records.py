@@ -55,7 +55,7 @@ class Record(msgspec.Struct, frozen=True):
 
 
 class Content(Protocol):
-    """What the encoder reads of a record, apart from its deltas."""
+    """The parts of a record that do not depend on its place in a batch or a log."""
 
     @property
     def key(self) -> bytes | None: ...

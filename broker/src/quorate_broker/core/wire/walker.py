@@ -21,10 +21,11 @@ INT_BYTES = 5
 LONG_BYTES = 10
 """The maximum lengths of 32-bit and 64-bit varints that Kafka's clients accept."""
 STEP = 2_000
-"""The number of records between two calls of `pause`. Walking over that many records takes one or
-two milliseconds."""
+"""The number of records, or of headers that `_read_record` passes, between two calls of `pause`.
+Walking over that many takes one or two milliseconds."""
 
 Chunk = bytes | bytearray | memoryview
+Pause = Callable[[], object]
 
 
 class InvalidRecordError(RecordError):
@@ -44,13 +45,18 @@ class Walk:
         "chunks",
         "greatest_delta",
         "has_keyless",
+        "headers",
         "in_order",
         "index",
         "least_delta",
         "left",
+        "pause",
     )
 
-    def __init__(self, chunks: Iterable[Chunk], begin: int) -> None:
+    def __init__(self, chunks: Iterable[Chunk], begin: int, pause: Pause | None = None) -> None:
+        self.pause = pause
+        self.headers = 0
+        """The headers that `_read_record` has passed since it has last paused."""
         self.chunks = iter(chunks)
         self.buf: Chunk = next(self.chunks, b"")
         self.at = begin
@@ -91,18 +97,18 @@ def walk(
     chunks: Iterable[Chunk],
     count: int,
     begin: int = 0,
-    pause: Callable[[], object] | None = None,
+    pause: Pause | None = None,
     natively: bool = False,
 ) -> Walk:
     """Walks over `count` records. Raises RecordError if one is malformed, or if bytes remain.
 
     `chunks` are the bytes of the records, split at any positions. The records start at `begin` in
-    the first chunk. `pause` is called regularly, so that a thread can release the GIL.
+    the first chunk. `pause` is called between two steps, so that a thread can release the GIL.
     """
-    seen = Walk(chunks, begin)
+    seen = Walk(chunks, begin, pause)
     while seen.index < count:
         _advance(seen, min(count, seen.index + STEP), natively)
-        if pause is not None:
+        if pause is not None and seen.index < count:
             pause()
     _end(seen)
     return seen
@@ -125,9 +131,11 @@ def _advance(seen: Walk, until: int, natively: bool) -> None:
             _read_record(seen)
 
 
-def each_record(chunks: Iterable[Chunk], count: int, begin: int = 0) -> Iterator[tuple[int, bool]]:
+def each_record(
+    chunks: Iterable[Chunk], count: int, pause: Pause | None = None
+) -> Iterator[tuple[int, bool]]:
     """Like `walk` but slower; yields (timestamp delta, whether it has a key) for each record."""
-    seen = Walk(chunks, begin)
+    seen = Walk(chunks, 0, pause)
     for _ in range(count):
         yield _read_record(seen)
     _end(seen)
@@ -299,10 +307,37 @@ def _skip_headers(seen: Walk) -> None:
     count = _read_varint(seen, INT_BYTES)
     if not 0 <= count <= seen.left:  # each header takes two bytes or more
         raise RecordError(f"invalid header count: {count}")
-    for _ in range(count):
-        if not _skip_field(seen):
-            raise RecordError("a header without a name")
-        _skip_field(seen)
+    while count:
+        if seen.headers == STEP:
+            seen.headers = 0
+            if seen.pause is not None:
+                seen.pause()
+        passed = _skip_short_headers(seen, min(count, STEP - seen.headers))
+        if not passed:
+            if not _skip_field(seen):
+                raise RecordError("a header without a name")
+            _skip_field(seen)
+        seen.headers += passed or 1
+        count -= passed or 1
+
+
+def _skip_short_headers(seen: Walk, count: int) -> int:
+    """Skips up to `count` headers of this chunk whose lengths take one byte, and counts them."""
+    buf = seen.buf
+    at = seen.at
+    end = min(len(buf), at + seen.left)
+    passed = 0
+    while passed < count and at < end and not (length := buf[at]) & 0x81:
+        value_at = at + 1 + (length >> 1)
+        if value_at >= end or ((length := buf[value_at]) & 0x81 and length != 1):
+            break
+        if (after := value_at + 1 + (length >> 1)) > end:
+            break
+        at = after
+        passed += 1
+    seen.left -= at - seen.at
+    seen.at = at
+    return passed
 
 
 def _skip_field(seen: Walk) -> bool:

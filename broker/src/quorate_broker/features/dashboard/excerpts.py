@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from quorate_broker.core.wire.record_stream import Field, Outline, Piece
+from quorate_broker.core.wire.record_stream import Field, Outline, Part, Piece, ShortHeaders
 from quorate_broker.core.wire.records import Record
 from quorate_broker.features.search.matcher import Matcher
 from quorate_broker.features.search.terms import MAX_FORMATTED_BYTES, Term
@@ -55,7 +55,7 @@ class _Field:
         return self._term.is_in(self.window)
 
 
-async def read(pieces: Iterable[Piece | None], outline: Outline, wanted: Matcher) -> Excerpt:
+async def read(pieces: Iterable[Part], outline: Outline, wanted: Matcher) -> Excerpt:
     """Raises the errors of `pieces`."""
     fields: dict[Field, _Field] = {}
     shown: list[tuple[str, bytes | None]] = []
@@ -63,6 +63,11 @@ async def read(pieces: Iterable[Piece | None], outline: Outline, wanted: Matcher
     count = 0
     async for piece in paced(pieces):
         if piece is None:
+            continue
+        if isinstance(piece, ShortHeaders):
+            count += len(piece.headers)
+            shown += piece.headers[: MAX_HEADERS - len(shown)]
+            found = found or wanted.find_header(piece.headers)
             continue
         if piece.start == 0:
             fields[piece.field] = _Field(piece, wanted.terms[piece.field])

@@ -144,7 +144,11 @@ class Scan:
         outcome: str | None,
         wanted: Matcher,
     ) -> AsyncGenerator[Match]:
-        async for step in paced(record_stream.in_steps(chunks, header.count, MAX_RECORD_BYTES)):
+        steps = record_stream.in_steps(
+            chunks, header.count, MAX_RECORD_BYTES, max_headers=record_stream.SHOWN_HEADERS
+        )
+        again = record_stream.LargeRecords(batch.unpack(header, payload))
+        async for step in paced(steps):
             deltas = range(self.offset - header.base_offset, self.end - header.base_offset)
             new = [record for record in step if record.offset_delta in deltas]
             if not new:
@@ -154,8 +158,7 @@ class Scan:
             large = {}
             for record in new:
                 if isinstance(record, record_stream.Outline):
-                    chunks_again = batch.unpack(header, payload)
-                    pieces = record_stream.pieces(chunks_again, record.offset_delta)
+                    pieces = again.pieces(record.offset_delta)
                     large[record.offset_delta] = await excerpts.read(pieces, record, wanted)
             for record in itertools.compress(new, await self._judge(header, new, large, wanted)):
                 offset = header.base_offset + record.offset_delta

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import msgspec
 
 from quorate_broker.core.wire.record_stream import Field
-from quorate_broker.core.wire.records import Record
+from quorate_broker.core.wire.records import Headers, Record
 from quorate_broker.features.registry import decoding
 from quorate_broker.features.search import keys
 from quorate_broker.features.search.exact_keys import ExactKey
@@ -188,6 +188,11 @@ class Matcher:
             if number and self.criteria.key in number:
                 return True
         return self._key.is_in(key, part)
+
+    def find_header(self, headers: Headers) -> list[tuple[str, bytes | None]]:
+        """Return the first header that has the text for headers, if the criteria have one."""
+        matching = filter(self._is_in_header, headers) if self._header else ()
+        return list(itertools.islice(matching, 1))
 
     def _is_in_header(self, header: tuple[str, bytes | None]) -> bool:
         parts = header[0].encode(errors="surrogateescape"), header[1]

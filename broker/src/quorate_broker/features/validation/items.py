@@ -12,7 +12,7 @@ from typing import NamedTuple
 from quorate_broker.core.metadata.topics.schema_rules import Level, SchemaRules
 from quorate_broker.core.partition import admission
 from quorate_broker.core.wire import batch, record_stream
-from quorate_broker.core.wire.records import Record
+from quorate_broker.core.wire.records import SCHEMA_HEADERS, Record
 from quorate_broker.features.registry.schemas import framing, model
 from quorate_broker.features.validation.flaws import PARTS
 
@@ -62,9 +62,10 @@ def _read_large(
     excerpt = _Excerpt(rules)
     with batch.opened(admitted[0]) as (chunks, _):
         for number, piece in enumerate(record_stream.pieces(chunks, position), 1):
+            is_many = isinstance(piece, record_stream.ShortHeaders)
             if piece is not None:
                 excerpt.add(piece)
-            if number % _STEP_PIECES == 0:
+            if is_many or number % _STEP_PIECES == 0:
                 yield []
     found = list_items([excerpt.take_record(position)], rules)
     yield [item._replace(excess=excerpt.excesses.get(item.part, "")) for item in found]
@@ -82,8 +83,10 @@ class _Excerpt:
         self._headers: dict[str, bytes | None] = {}
         self._header_name = b""
 
-    def add(self, piece: record_stream.Piece) -> None:
-        if piece.field in PARTS:
+    def add(self, piece: record_stream.Piece | record_stream.ShortHeaders) -> None:
+        if isinstance(piece, record_stream.ShortHeaders):
+            self._headers.update(one for one in piece.headers if one[0] in SCHEMA_HEADERS)
+        elif piece.field in PARTS:
             self._add_to_part(PARTS.index(piece.field), piece)
         elif piece.start == 0 and piece.field == "header name":
             self._header_name = piece.data

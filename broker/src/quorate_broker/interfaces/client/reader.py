@@ -8,15 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import bisect
+import functools
 import itertools
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import NamedTuple, Protocol, cast
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple, cast
 
 import msgspec
 
 from quorate_broker.core.wire import batch, compression, record_stream, records
 from quorate_broker.core.wire.messages import fetch
-from quorate_broker.core.wire.records import Headers, Record
+from quorate_broker.core.wire.record_stream import LargeRecords, Outline
+from quorate_broker.core.wire.records import Content, Headers, Record
 from quorate_broker.core.wire.transaction_outcomes import mark_transactions
 from quorate_broker.interfaces.client import fetches, offsets
 from quorate_broker.interfaces.client.gateway import (
@@ -42,6 +44,10 @@ MAX_BATCH_BYTES = 256 << 20
 RECORD_OVERHEAD_BYTES = 200
 RESPONSE_MS = 50
 """How much longer than its fetches a poll waits. A later response goes to the next poll."""
+
+
+class SetAside(Exception):
+    """`Reader.split` will deliver the rest of its batch in another way, so the poll ends there."""
 
 
 class Fetched(msgspec.Struct, frozen=True, gc=False):
@@ -101,17 +107,6 @@ def flatten(runs: Iterable[Run]) -> list[Fetched]:
     return [*itertools.chain.from_iterable(map(Run.place, runs))]
 
 
-class Content(Protocol):
-    @property
-    def key(self) -> bytes | None: ...
-
-    @property
-    def value(self) -> bytes | None: ...
-
-    @property
-    def headers(self) -> Headers: ...
-
-
 def measure(found: Sequence[Content]) -> int:
     """Return the approximate memory of records."""
     size = RECORD_OVERHEAD_BYTES * len(found)
@@ -135,6 +130,8 @@ class Reader:
     def __init__(self, gateway: Gateway, tracker: Tracker, spawn: Spawn) -> None:
         self.limit_bytes = POLL_BYTES
         """A poll begins no further batch after this much memory. It also scales the fetches."""
+        self.min_bytes = 1
+        """Kafka's `fetch.min.bytes`, for the fetches that the next poll begins."""
         self.polled_bytes = 0
         """The memory of all records that polls have returned."""
         self.epochs: dict[Partition, int] = {}
@@ -176,6 +173,12 @@ class Reader:
             self._failing_since_ms.clear()
         return found
 
+    def split(
+        self, partition: Partition, header: batch.BatchHeader, payload: memoryview
+    ) -> Iterator[Run]:
+        """Yield the records of a batch. A subclass may read past those that are too large."""
+        return _split_within_limit(partition, header, payload)
+
     def _start_fetches(self, wait_ms: int, paused: Collection[Partition]) -> None:
         tracker = self._tracker
         for partition in self._failing_since_ms.keys() - {*tracker.positions, *tracker.pending}:
@@ -208,7 +211,7 @@ class Reader:
         is_stable = self._tracker.start.read_committed
         share_bytes = max(PARTITION_FETCH_BYTES, FETCH_BYTES // len(positions))
         request = fetches.build_request(positions, ids, share_bytes, is_stable)
-        request.min_bytes = 1
+        request.min_bytes = self.min_bytes
         request.max_bytes = min(FETCH_BYTES, self.limit_bytes // 4)
         request.max_wait_ms = wait_ms
         has_failed = not self._failing_since_ms.keys().isdisjoint(positions)
@@ -265,7 +268,8 @@ class Reader:
             if data.records or positions[partition] >= data.last_stable_offset:
                 self._served[partition] = next(self._turns)
             try:
-                for run, next_offset, epoch in _decode(partition, data, positions[partition]):
+                steps = _decode(partition, data, positions[partition], self.split)
+                for run, next_offset, epoch in steps:
                     if run is not None:
                         found.append(run)
                         self.polled_bytes += measure(run.records)
@@ -275,14 +279,32 @@ class Reader:
                     size = self.polled_bytes - before_bytes
                     if size >= POLL_BYTES or (run is None and size >= self.limit_bytes):
                         return found
+            except SetAside:
+                break
             except KafkaError:
                 if not found:  # otherwise, a later poll raises it
                     raise
         return found
 
 
+def _refuse(outline: Outline, _large: LargeRecords) -> Record:
+    raise records.RecordError(f"a record is too large: {outline.explain(MAX_BATCH_BYTES)}")
+
+
+def _split_within_limit(
+    partition: Partition, header: batch.BatchHeader, payload: memoryview
+) -> Iterator[Run]:
+    unpack = functools.partial(compression.decompressed, header.codec, payload, MAX_BATCH_BYTES)
+    return split_batch(partition, header, unpack, _refuse)
+
+
 def _decode(
-    partition: Partition, data: fetch.PartitionData, first: int
+    partition: Partition,
+    data: fetch.PartitionData,
+    first: int,
+    split: Callable[
+        [Partition, batch.BatchHeader, memoryview], Iterator[Run]
+    ] = _split_within_limit,
 ) -> Iterator[tuple[Run | None, int, int]]:
     """Yield the records from the offset `first` on in steps, each with the offset after it and
     its leader epoch."""
@@ -297,32 +319,42 @@ def _decode(
             if not batch.verify_crc(stored, header, at):
                 raise records.RecordError("its checksum is wrong")
             is_hidden = header.is_control or outcome == "aborted" or not header.count
-            for run in () if is_hidden else _split_batch(partition, header, payload):
+            for run in () if is_hidden else split(partition, header, payload):
                 unread = run.cut(run.count_before(first), len(run.records))
                 yield unread, run.offset_at(-1) + 1, header.leader_epoch
         except (compression.CompressionError, records.RecordError) as error:
-            raise KafkaError(
-                ErrorCode.INVALID_RECORD,
-                f"cannot decode the batch at offset {header.base_offset} of {partition}: {error}; "
-                f"continue at offset {header.next_offset}",
-            ) from None
+            raise explain(partition, header, error) from None
         at += header.size
         yield None, header.next_offset, header.leader_epoch
+
+
+def explain(partition: Partition, header: batch.BatchHeader, error: Exception) -> KafkaError:
+    return KafkaError(
+        ErrorCode.INVALID_RECORD,
+        f"cannot decode the batch at offset {header.base_offset} of {partition}: {error}; "
+        f"continue at offset {header.next_offset}",
+    )
 
 
 def decode_batch(
     partition: Partition, header: batch.BatchHeader, payload: memoryview
 ) -> Iterator[list[Fetched]]:
     """Yield the records in steps, none of which is empty. Raises CompressionError, RecordError."""
-    return map(Run.place, _split_batch(partition, header, payload))
+    return map(Run.place, _split_within_limit(partition, header, payload))
 
 
-def _split_batch(
-    partition: Partition, header: batch.BatchHeader, payload: memoryview
+def split_batch(
+    partition: Partition,
+    header: batch.BatchHeader,
+    unpack: Callable[[], Iterator[bytes]],
+    shorten: Callable[[Outline, LargeRecords], Record],
 ) -> Iterator[Run]:
-    chunks = compression.decompressed(header.codec, payload, MAX_BATCH_BYTES)
+    """`unpack` decompresses the batch from its start. `shorten` gets each record that does not fit
+    into memory, and can read it in pieces."""
+    large = None
     bases = header.base_offset, header.base_timestamp, header.append_time_ms
-    for step in filter(None, record_stream.in_steps(chunks, header.count, MAX_BATCH_BYTES)):
-        if isinstance(last := step[-1], record_stream.Outline):  # a large record ends its step
-            raise records.RecordError(f"a record is too large: {last.explain(MAX_BATCH_BYTES)}")
+    for step in filter(None, record_stream.in_steps(unpack(), header.count, MAX_BATCH_BYTES)):
+        if isinstance(last := step[-1], Outline):  # a large record ends its step
+            large = large or LargeRecords(unpack())
+            step[-1] = shorten(last, large)
         yield Run(partition, cast("list[Record]", step), *bases)

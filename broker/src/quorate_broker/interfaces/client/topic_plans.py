@@ -16,7 +16,6 @@ from quorate_broker.core.metadata.mirrors import ROLE_KEY, State
 from quorate_broker.core.metadata.topics.topic_names import (
     HTTP_REQUESTS_TOPIC,
     SCHEMAS_TOPIC,
-    TABLES_TOPIC,
 )
 from quorate_broker.core.wire.messages import (
     create_partitions,
@@ -249,7 +248,6 @@ _LOST_WITH_TOPIC = {
     placement.TOPIC: "Every group of the cluster will lose its committed offsets.",
     SCHEMAS_TOPIC: "The schema registry will lose all schemas, which consumers need to decode.",
     HTTP_REQUESTS_TOPIC: "The HTTP Proxy may store a request again that a client repeats.",
-    TABLES_TOPIC: "No writer will delete the files of the Iceberg tables that are left over.",
 }
 """What the cluster itself keeps in a topic."""
 

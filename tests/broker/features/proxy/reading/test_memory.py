@@ -134,3 +134,15 @@ def test_batches_that_wait_for_the_registry_count_against_the_budget() -> None:
         asyncio.run(page.add(PARTITION, fetch.PartitionData(records=RECORDS)))
     assert held == [len(RECORDS) - batch.HEADER_SIZE]
     assert (budget.held_bytes, page.positions) == (0, {PARTITION: 0})
+
+
+async def test_many_headers_are_rendered_in_steps_of_many_headers() -> None:
+    headers = (("a", b"b"), ("\udcff", b"\xff"), ("", None)) * 4_000
+    record = batch.Record(b"k", b"v", (*headers, ("long", b"x" * 64), ("last", b"")))
+    data = bytes(batch.build([record], timestamp_ms=1))
+    with await read_page(data, 0, pages.Budget()) as page:
+        assert page.large is not None
+        texts = list(page.large.texts)
+    assert 20 < len(texts) < 100
+    whole = rendering.plain("text")(PARTITION, 0, 1, record, NO_SCHEMAS)
+    assert json.loads(b"".join(texts)) == json.loads(whole)

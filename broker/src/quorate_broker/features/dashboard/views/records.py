@@ -21,6 +21,7 @@ from starlette.exceptions import HTTPException
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.security.principal import Operation
+from quorate_broker.core.wire.record_stream import SHOWN_HEADERS
 from quorate_broker.features.dashboard import merging
 from quorate_broker.features.dashboard.excerpts import MAX_HEADERS
 from quorate_broker.features.dashboard.questions import Log
@@ -462,7 +463,8 @@ def _shape(match: Match, parts: decoding.Parts, query: Query) -> Json:
 def _explain_size(match: Match) -> str:
     return (
         f"the record at offset {match.offset} of partition {match.partition}, which needs more "
-        f"than {MAX_RECORD_BYTES >> 20} MiB of memory: read it with quorate consume"
+        f"than {MAX_RECORD_BYTES >> 20} MiB of memory or has more than {SHOWN_HEADERS:,} headers: "
+        "read it with quorate consume"
     )
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
-from quorate_broker.core.wire.record_stream import Piece
+from quorate_broker.core.wire.record_stream import Part, Piece, ShortHeaders
 from quorate_broker.core.wire.records import Record
 from quorate_broker.features.proxy import payload
 from quorate_broker.features.proxy.reading import rendering
@@ -23,7 +23,7 @@ EMPTY = Record(None, None)
 """The stand-in that is rendered as usual, to get the text around the record's fields."""
 _EMPTY_FIELDS = b'"key":null,"value":null'
 
-RenderFields = Callable[[Iterable[Piece | None]], Iterator[bytes]]
+RenderFields = Callable[[Iterable[Part]], Iterator[bytes]]
 """A function that renders the key, the value and the headers. Its results may be empty."""
 
 
@@ -44,7 +44,7 @@ def v2(form: payload.Format) -> RenderFields | None:
     return plain("base64") if form is payload.Format.BINARY else None
 
 
-def _render(encoding: Encoding, pieces: Iterable[Piece | None]) -> Iterator[bytes]:
+def _render(encoding: Encoding, pieces: Iterable[Part]) -> Iterator[bytes]:
     of_headers: Encoding = "text" if encoding == "json" else encoding
     key = _Data(b"key", encoding)
     value = _Data(b"value", encoding)
@@ -53,6 +53,9 @@ def _render(encoding: Encoding, pieces: Iterable[Piece | None]) -> Iterator[byte
     for piece in pieces:
         if piece is None:
             yield b""
+        elif isinstance(piece, ShortHeaders):
+            listed = msgspec.json.encode(rendering.convert_headers(piece.headers, of_headers))
+            yield names.begin() + listed[1:-1]
         elif piece.field == "key":
             yield key.render(piece) + _close(piece, b",")
         elif piece.field == "value":
@@ -103,10 +106,13 @@ class _Names:
         self.have_begun = False
         self._decoder = codecs.getincrementaldecoder("utf-8")("replace")
 
+    def begin(self) -> bytes:
+        """Return the text before the next header."""
+        text = b"," if self.have_begun else b',"headers":['
+        self.have_begun = True
+        return text
+
     def render(self, piece: Piece) -> bytes:
-        head = b""
-        if piece.start == 0:
-            head = b',{"key":"' if self.have_begun else b',"headers":[{"key":"'
-            self.have_begun = True
+        head = b"" if piece.start else self.begin() + b'{"key":"'
         text = msgspec.json.encode(self._decoder.decode(piece.data, piece.is_last))[1:-1]
         return head + text + _close(piece, b'",')

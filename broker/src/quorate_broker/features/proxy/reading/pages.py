@@ -18,6 +18,7 @@ from typing import NamedTuple, Self, cast
 
 from quorate_broker.core.wire import batch, compression, record_stream, records
 from quorate_broker.core.wire.messages import fetch
+from quorate_broker.core.wire.record_stream import SHOWN_HEADERS
 from quorate_broker.core.wire.transaction_outcomes import mark_transactions
 from quorate_broker.features.proxy.payload import OTHER, Format, Refusal
 from quorate_broker.features.proxy.reading import large_records
@@ -38,7 +39,7 @@ SHARED_BATCH_BYTES = 1 << 20
 for a large record, and for the window of a decompressor."""
 MAX_RECORDS = 1_000_000
 _SENT_BYTES = 64 << 10
-"""The pieces of a large record are collected up to this size, because each header is a piece."""
+"""The pieces of a large record are collected up to this size, because a piece may be tiny."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -191,8 +192,11 @@ class Page:
         chunks = _CountedChunks(batch.unpack(header, payload))
         has_turn = False
         skipped = _count_earlier(header, self.positions[partition])
+        steps = record_stream.in_steps(
+            chunks, header.count, budget.record_bytes, skipped, SHOWN_HEADERS
+        )
         try:
-            for step in record_stream.in_steps(chunks, header.count, budget.record_bytes, skipped):
+            for step in steps:
                 if chunks.size > SHARED_BATCH_BYTES and not has_turn:
                     await budget.take_turn(chunks.size)
                     has_turn = True
@@ -247,11 +251,11 @@ class Page:
             return
         offset = header.base_offset + outline.offset_delta
         if self.wanted.render_large is None:
+            reason = outline.explain(self._budget.record_bytes, SHOWN_HEADERS)
             raise Refusal(
                 NOT_JSON,
                 f"cannot convert the record at offset {offset} of {partition.topic}/"
-                f"{partition.number}: {outline.explain(self._budget.record_bytes)}; read it as "
-                f"{Format.BINARY}",
+                f"{partition.number}: {reason}; read it as {Format.BINARY}",
             )
         at_ms = header.time_of(outline.timestamp_delta)
         around = self.wanted.render(

@@ -7,7 +7,7 @@ from typing import Literal
 
 import msgspec
 
-from quorate_broker.core.wire.records import Record
+from quorate_broker.core.wire.records import Headers, Record
 from quorate_broker.features.proxy.payload import Format, Refusal
 from quorate_broker.features.registry.decoding import NO_SCHEMAS, Document, Part, Parts, Undecodable
 from quorate_broker.interfaces.client.gateway import Partition
@@ -61,7 +61,7 @@ def plain(encoding: Encoding) -> Render:
         if record.key is not None:
             shown.key, shown.key_encoding = convert(record.key, encoding)
         if record.headers:
-            shown.headers = _headers(record, of_headers)
+            shown.headers = convert_headers(record.headers, of_headers)
         if parts is not NO_SCHEMAS:
             _put_decoded(shown, parts)
         return _encode(shown)
@@ -88,7 +88,11 @@ def v2(form: Format) -> Render:
                 f"the record at offset {offset} of {partition.topic}/{partition.number} is not "
                 f"{'JSON' if form is Format.JSON else 'UTF-8 text'}: read it as {Format.BINARY}",
             )
-        return _encode(_Record(*partition, offset, at_ms, key, value, _headers(record, "base64")))
+        return _encode(
+            _Record(
+                *partition, offset, at_ms, key, value, convert_headers(record.headers, "base64")
+            )
+        )
 
     return render
 
@@ -125,18 +129,21 @@ def _render_v2_by_schema(
 
     key = convert_part("key", record.key, parts.key)
     value = convert_part("value", record.value, parts.value)
-    return _encode(_Record(*partition, offset, at_ms, key, value, _headers(record, "base64")))
+    return _encode(
+        _Record(*partition, offset, at_ms, key, value, convert_headers(record.headers, "base64"))
+    )
 
 
-def _headers(record: Record, encoding: Encoding) -> list[_Header] | None:
-    if not record.headers:
+def convert_headers(headers: Headers, encoding: Encoding) -> list[_Header] | None:
+    """Return the JSON form of a record's headers."""
+    if not headers:
         return None
     return [
         _Header(
             name.encode(errors="surrogateescape").decode(errors="replace"),
             *convert(value, encoding),
         )
-        for name, value in record.headers
+        for name, value in headers
     ]
 
 
