@@ -10,9 +10,11 @@ from quorate_broker.core.log import reserve
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.wire import batch
 from quorate_broker.runtime.maintenance.replica_reconciler import ReplicaReconciler
+from quorate_testkit.broker.clients.counting_producer import CountingProducer
 from quorate_testkit.broker.harnesses.two_clusters import WITHOUT_FAULTS
 from quorate_testkit.broker.harnesses.virtual_site import until
 from quorate_testkit.broker.simulation import journal_mutations
+from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.stage import Stage, on_stage
 from quorate_testkit.broker.simulation.whole import mutations, run, undeleted
 from quorate_testkit.broker.simulation.whole.clients import TOPIC, Reader
@@ -233,3 +235,27 @@ async def test_a_topic_that_is_restored_before_its_replicas_close_has_leaders(st
     for _ in range(30):
         undeleter.check_leaders()
         await asyncio.sleep(0.1)
+
+
+@catches(
+    {
+        mutations.a_renamed_topic_keeps_its_sequence_numbers: "acknowledged records are lost",
+        mutations.each_leader_repeats_a_sequence_reset: "a retry is stored twice",
+    }
+)
+@on_stage(Stage, brokers=3)
+async def test_a_producer_writes_across_an_undelete_under_another_name(stage: Stage) -> None:
+    site = stage.site
+    values = [b"old 0", b"old 1", b"old 2", b"new 0", b"new 1", b"new 2", b"new 3"]
+    await site.create("old")
+    writer = await CountingProducer.start(site)
+    await writer.write(site, "old", *values[:3])
+    await site.undelete(await site.delete_for_now("old"), "new")
+    await writer.write(site, "new", values[3])
+    site.kill(site.leader("new"))
+    await writer.repeat(site, "new")
+    await writer.write(site, "new", *values[4:])
+    await site.start()
+    stored = [one.value for one in await site.read("new")]
+    must(set(stored) == set(values), f"acknowledged records are lost: {stored}")
+    must(stored == values, f"a retry is stored twice: {stored}")

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import pathlib
 import subprocess
 
 import confluent_kafka
+import httpx
 import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
@@ -122,3 +124,56 @@ def test_a_topic_comes_back_after_restarts_and_with_a_broker_that_was_down(
             lambda path=path: len((three.get(1, path) or {}).get("in_sync_replicas", ())) == 3,
             "all replicas are in sync again",
         )
+
+
+class RunningProducer:
+    """One idempotent producer, which sends each value in a batch of its own to partition 0."""
+
+    def __init__(self, brokers: processes.Cluster) -> None:
+        self._producer = confluent_kafka.Producer(
+            {
+                "bootstrap.servers": brokers.bootstrap,
+                "enable.idempotence": True,
+            }
+        )
+
+    def write(self, topic: str, values: list[bytes]) -> None:
+        errors: list[object] = []
+        for value in values:
+            self._producer.produce(
+                topic, value, partition=0, on_delivery=lambda error, _: errors.append(error)
+            )
+            self._producer.flush(PATIENCE_S)
+        assert errors == [None] * len(values)
+
+
+@pytest.mark.parametrize(
+    ("before", "between", "name"),
+    [
+        pytest.param(2, 0, "other", id="the first batches under a new name look like duplicates"),
+        pytest.param(7, 0, "other", id="the first batch under a new name looks too old"),
+        pytest.param(2, 2, TOPIC, id="the batches in a topic of the same name leave a gap"),
+    ],
+)
+def test_a_running_producer_writes_to_a_restored_topic(
+    tmp_path: pathlib.Path, before: int, between: int, name: str
+) -> None:
+    old = [b"old %d" % number for number in range(before)]
+    new = [b"new %d" % number for number in range(3)]
+    with processes.cluster(tmp_path, nodes=1) as brokers:
+        admin = AdminClient({"bootstrap.servers": brokers.bootstrap})
+        producer = RunningProducer(brokers)
+
+        def live_briefly(values: list[bytes]) -> None:
+            admin.create_topics([NewTopic(TOPIC, 2, 1)])[TOPIC].result(PATIENCE_S)
+            producer.write(TOPIC, values)
+            admin.delete_topics([TOPIC])[TOPIC].result(PATIENCE_S)
+
+        live_briefly(old)
+        (first,) = brokers.get(1, "/v1/deleted_topics")
+        if between:
+            live_briefly([b"between"] * between)
+        restore = f"{brokers.url(1)}/v1/deleted_topics/{first['id']}/restore?name={name}"
+        httpx.post(restore, timeout=PATIENCE_S).raise_for_status()
+        producer.write(name, new)
+        assert read(brokers, name, before + len(new))[0] == list(enumerate(old + new))

@@ -93,7 +93,7 @@ TOPICS: Final = _kind(
     "topics",
     "Topics and partitions",
     "metadata.topics topic.name topic.topic_id topic.internal topic.request topic.former_name "
-    "topic.created_ms",
+    "topic.created_ms topic.sequence_resets",
     backup=_CARRIED,
     restore=_partly("topics that restore.topics does not name stay behind"),
     kafka_mirror=_UNSELECTED,
@@ -388,6 +388,11 @@ COPIES: Final = (
         "Copies from before feature level 17",
         "unrecorded",
         "Never. The check names the topics of that time, also after a restore or on a standby",
+    ),
+    Copy(
+        "A topic that is restored from another cluster's backup",
+        "foreign",
+        "When the restore begins. The check then also asks for that cluster's Iceberg tables",
     ),
     Copy("Backups", "", "The check reads each backup in the store", ("features.backups",)),
     Copy("Tiered storage", "", "The check lists the store", ("features.tiering",)),

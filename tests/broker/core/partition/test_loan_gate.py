@@ -43,6 +43,7 @@ def test_each_input_passes_the_gate_or_is_exempt_for_a_reason():
     [
         ("roll", {}, True),
         ("end_loan", {}, True),
+        ("set_sequence_resets", {"count": 1}, True),
         ("fail", {"error": OSError()}, True),
         ("pause_writes", {"is_paused": True}, True),
         ("pause_writes", {"is_paused": False}, False),

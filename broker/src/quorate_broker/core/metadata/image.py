@@ -86,6 +86,8 @@ class Topic:
     """The wall-clock time of the creation, or 0 if it is not recorded."""
     erasures: Mapping[int, Erasure] = dataclasses.field(default_factory=dict)
     """The last erasure of each partition that has had one, by index."""
+    sequence_resets: int = 0
+    """Grows whenever the deleted topic loses its name, by which producers count their batches."""
     _resolved: tuple[Settings, TopicConfig] | None = dataclasses.field(
         default=None, init=False, repr=False, compare=False
     )
@@ -446,6 +448,7 @@ class Image:
         if not isinstance(record, records.PartitionsReassigned | records.PartitionSettled):
             self.topics_version += 1
         if isinstance(record, records.TopicCreated):
+            self._take_name(record.name)
             self._store_topic(_new_topic(record))
             if record.source and record.source.topic_name:
                 self._add_links([Link(record.source.topic_name, record.name, LinkKind.RESTORE)])
@@ -528,9 +531,26 @@ class Image:
             if record.name != topic.name:
                 self._add_links(erasures.list_renamed(self.links, topic.name, record.name))
                 topic = dataclasses.replace(topic, name=record.name, former_name=topic.name)
+                topic = self._reset_sequences(topic)
+            self._take_name(topic.name)
             self._store_topic(topic)
         else:
             self._note_purged(found.topic)
+
+    def _take_name(self, name: str) -> None:
+        """Producers will count on in the new topic of this name, and not in the deleted ones."""
+        namesakes = {
+            topic_id: DeletedTopic(self._reset_sequences(one.topic), one.deleted_ms)
+            for topic_id, one in self.deleted_topics.items()
+            if one.topic.name == name
+        }
+        if namesakes:
+            self.deleted_topics = self.deleted_topics | namesakes
+
+    def _reset_sequences(self, topic: Topic) -> Topic:
+        if self.feature_level < records.SEQUENCE_RESETS:
+            return topic
+        return dataclasses.replace(topic, sequence_resets=topic.sequence_resets + 1)
 
     def _add_links(self, links: Iterable[Link]) -> None:
         if self.feature_level >= records.ERASURES:
@@ -821,6 +841,7 @@ def _to_stored(topic: Topic) -> snapshot.StoredTopic:
         topic.has_automatic_factor or msgspec.UNSET,
         topic.created_ms or msgspec.UNSET,
         dict(sorted(topic.erasures.items())) or msgspec.UNSET,
+        topic.sequence_resets or msgspec.UNSET,
     )
 
 
@@ -853,4 +874,5 @@ def _from_stored(stored: snapshot.StoredTopic) -> Topic:
         bool(stored.has_automatic_factor),
         stored.created_ms or 0,
         stored.erasures or {},
+        stored.sequence_resets or 0,
     )

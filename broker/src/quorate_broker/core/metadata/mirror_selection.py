@@ -6,11 +6,7 @@ import fnmatch
 from collections.abc import Iterable, Sequence
 
 from quorate_broker.core.metadata.mirrors import Mirror, MirrorSpec, PairRole
-from quorate_broker.core.metadata.topics.topic_names import (
-    HTTP_REQUESTS_TOPIC,
-    SCHEMAS_TOPIC,
-    TABLES_TOPIC,
-)
+from quorate_broker.core.metadata.topics.topic_names import HTTP_REQUESTS_TOPIC, SCHEMAS_TOPIC
 
 COORDINATOR_TOPICS = (
     "__consumer_offsets",
@@ -38,9 +34,9 @@ INTERNAL_TOPICS = (
     "_confluent_balancer_*",
     "_discarded-*",
     "_redpanda.*",
-    TABLES_TOPIC,
 )
-"""The topics in which brokers and their management tools describe their own cluster."""
+"""The topics in which brokers and their management tools describe their own cluster. The catalog of
+tables needs no entry, because Quorate marks it as internal. A user's topic may have its name."""
 
 
 def matches(patterns: Sequence[str], name: str) -> bool:

@@ -273,6 +273,8 @@ class Reuse(msgspec.Struct, frozen=True):
     source_topic_id: str
     starts: tuple[int, ...]
     ends: tuple[int, ...]
+    predecessors: tuple[Predecessor, ...] = ()
+    """The new copy gets these."""
 
 
 class Mirror(msgspec.Struct, frozen=True):
@@ -316,6 +318,8 @@ class Rebuild(msgspec.Struct, frozen=True):
     state: TopicMirror
     """The first state of the new copy."""
     has_automatic_factor: bool = False
+    reset_offsets: tuple[int, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The offset of each partition's last reset of sequence numbers, if any has had one."""
 
 
 class Cleanup(msgspec.Struct, frozen=True):
@@ -431,6 +435,17 @@ class StateWithoutDrill(msgspec.Struct, frozen=True):
     """Whether a new copy, which is still being filled, has the source's group offsets again."""
 
 
+class Predecessor(msgspec.Struct, frozen=True):
+    """A topic that a new copy has replaced, and whose Iceberg table the copy continues."""
+
+    topic_id: str
+    shared_ends: tuple[int, ...]
+    """For each partition, both topics have the same records before this offset."""
+
+    def limit(self, ends: tuple[int, ...]) -> Predecessor:
+        return Predecessor(self.topic_id, tuple(map(min, self.shared_ends, ends, strict=False)))
+
+
 class TopicMirror(msgspec.Struct, frozen=True):
     """The relation of a topic to the topic with the same name in the source cluster."""
 
@@ -498,6 +513,8 @@ class TopicMirror(msgspec.Struct, frozen=True):
     known_promotion_ms: int = 0
     """When the source last took over the topic, if this cluster has reacted to that. Such a
     promotion does not make the topic read-only a second time."""
+    predecessors: tuple[Predecessor, ...] = ()
+    """The newest one comes first."""
 
     @property
     def is_superseded(self) -> bool:
@@ -572,6 +589,7 @@ class TopicMirror(msgspec.Struct, frozen=True):
             complete_ms=min(complete_ms, now_ms),
             least_delete_retention_ms=self.least_delete_retention_ms,
             known_raises=known_raises,
+            predecessors=self.predecessors,
         )
 
     def detach(self) -> TopicMirror:

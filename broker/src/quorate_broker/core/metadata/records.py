@@ -84,6 +84,8 @@ LOG_TAILS = 17
 """The first level at which leaders tell where the records of a log end, for the lag of groups."""
 TABLES = 17
 """The first level at which every broker can lead `_tables`."""
+SEQUENCE_RESETS = 17
+"""The first level at which every broker reads the log entry that resets sequence numbers."""
 
 FEATURES = {
     "membership_changes": 2,

@@ -57,6 +57,7 @@ class StoredTopic(msgspec.Struct, frozen=True):
     has_automatic_factor: bool | msgspec.UnsetType = msgspec.UNSET
     created_ms: int | msgspec.UnsetType = msgspec.UNSET
     erasures: dict[int, Erasure] | msgspec.UnsetType = msgspec.UNSET
+    sequence_resets: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class StoredDeletedTopic(msgspec.Struct, frozen=True):

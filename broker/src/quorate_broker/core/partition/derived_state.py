@@ -15,9 +15,9 @@ therefore only keeps the extension's batches, of which each further summary make
 The properties `sequences` and `transactions` apply the remaining ones before they return a table.
 
 The snapshot has three formats. Format 1 is a list of producers. It is written as long as the
-partition has no transactions, because broker versions without transaction support can read only
-this format. Format 2 begins with its format number. So does format 3, which only mirrored
-partitions have: it holds their last mark (`mirror_mark`) and a snapshot of another format.
+partition has no transactions and no reset (`sequence_resets`). Format 2 begins with its format
+number. So does format 3, which only mirrored partitions have: it holds their last mark
+(`mirror_mark`) and a snapshot of another format.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from quorate_broker.core.partition.producers import (
     ProducerTable,
     Written,
 )
+from quorate_broker.core.partition.sequence_resets import NO_RESET, Reset, Resets
 from quorate_broker.core.partition.transaction_table import (
     NONE_OPEN,
     AbortedTransaction,
@@ -64,6 +65,7 @@ class _Contents(msgspec.Struct, frozen=True, array_like=True):
     sequences: msgspec.Raw
     producers: list[TransactionalProducer]
     aborted: list[AbortedTransaction]
+    reset: Reset = NO_RESET
 
 
 class ProducerState(NamedTuple):
@@ -110,6 +112,10 @@ class DerivedState:
         return self._sequences
 
     @property
+    def resets(self) -> Resets:
+        return self._sequences.resets
+
+    @property
     def transactions(self) -> TransactionTable:
         if self._unapplied is not None:
             self._apply_summaries(self._unapplied)
@@ -130,7 +136,7 @@ class DerivedState:
         contents = _Contents(msgspec.Raw(snapshot), [], [])
         if snapshot.startswith(_WITH_TRANSACTIONS):
             contents = _decoder.decode(memoryview(snapshot)[len(_WITH_TRANSACTIONS) :])
-        self.sequences.begin(settled_index, bytes(contents.sequences))
+        self.sequences.begin(settled_index, bytes(contents.sequences), contents.reset)
         self.transactions.begin(contents.producers, contents.aborted)
         self.marks = Marks(mark)
         self._runs = []
@@ -225,6 +231,8 @@ class DerivedState:
         if kind is batch.InternalKind.MIRROR:
             self.marks.settle(self._settled)
             self.marks.record(index, content)
+        elif kind is batch.InternalKind.SEQUENCE_RESET:
+            self.sequences.resets.record(index, content)
 
     def describe_producers(self, offset_of: Callable[[int], int]) -> list[ProducerState]:
         """Describes all producers. `offset_of` converts a log index to an offset."""
@@ -318,9 +326,11 @@ class DerivedState:
     def _encode_tables(self) -> bytes:
         sequences = self.sequences.snapshot()
         producers, aborted = self.transactions.snapshot()
-        if producers == _EMPTY_LIST and not aborted:
+        contents: tuple[object, ...] = msgspec.Raw(sequences), msgspec.Raw(producers), aborted
+        if (reset := self.resets.find(self._settled)) != NO_RESET:
+            contents += (reset,)
+        elif producers == _EMPTY_LIST and not aborted:
             return sequences
-        contents = msgspec.Raw(sequences), msgspec.Raw(producers), aborted
         return _WITH_TRANSACTIONS + _encoder.encode(contents)
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate_broker.core.log.log import Log
-from quorate_broker.core.partition import log_start
+from quorate_broker.core.partition import log_start, sequence_resets
 from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.lending import Lender
 from quorate_broker.core.partition.mirror_mark import Mark, Phase
@@ -52,7 +52,23 @@ class MirroredLog:
     def put_mark(self, mark: Mark) -> None:
         if mark != self.mark:
             self._lender.recall()
+            if (
+                mark.phase is Phase.OPEN
+                and self._derived.resets.last.offset > self._log.next_offset
+            ):
+                self._put_reset(self._log.next_offset)  # the producers' next batches must count
             self._raft.append_internal(InternalKind.MIRROR, msgspec.msgpack.encode(mark))
+
+    def adopt_reset(self, offset: int) -> None:
+        """Forgets the sequence numbers before `offset`, as the source has. The copy need not have
+        reached that offset."""
+        if offset > self._derived.resets.last.offset:
+            self._lender.recall()
+            self._put_reset(offset)
+
+    def _put_reset(self, offset: int) -> None:
+        content = sequence_resets.encode(self._derived.resets.last.number, offset)
+        self._raft.append_internal(InternalKind.SEQUENCE_RESET, content)
 
     def append(self, buf: bytearray, header: BatchHeader) -> None:
         """Appends a verified batch that begins at the end of the log, and takes over `buf`."""

@@ -509,6 +509,10 @@ class Partition:
         if self._replica.write_caching != caching:
             self._feed(self._replica.set_write_caching, caching)
 
+    def set_sequence_resets(self, count: int) -> None:
+        if self._replica.sequence_resets != count:
+            self._feed(self._replica.set_sequence_resets, count)
+
     def set_limits(self, lag_ms: int, producer_expiration_ms: int) -> None:
         """See `Replica.set_limits`, which causes no work."""
         self._replica.set_limits(lag_ms, producer_expiration_ms)
@@ -774,6 +778,7 @@ class Partition:
         assert self._replica.error is not None, "only a failed replica may be replaced"
         replica.pause_writes(self.state.is_paused)
         replica.set_write_caching(self._replica.write_caching)
+        replica.set_sequence_resets(self._replica.sequence_resets)
         self._replica = replica
         self.state = replica.state
         self._known_term = replica.state.term

@@ -29,6 +29,7 @@ from typing import Annotated, NamedTuple
 import msgspec
 
 from quorate_broker.core.partition import cold_producers
+from quorate_broker.core.partition.sequence_resets import NO_RESET, Reset, Resets
 from quorate_broker.core.wire.batch import BatchHeader
 from quorate_broker.core.wire.notable_batches import WINDOW as WINDOW
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -92,6 +93,9 @@ class ProducerTable:
     The table keeps each producer in its encoded form, which needs only a quarter of the memory, and
     which a snapshot can copy. All but the most recent ones are among the `cold_producers`. A
     producer whose batch may still be truncated is never cold.
+
+    The batches before the last of the `resets` do not count, and a producer without a later one is
+    unknown. They stay in the table, because a truncation may remove the reset.
     """
 
     def __init__(self, settled_index: int = -1, snapshot: bytes = b"") -> None:
@@ -104,9 +108,10 @@ class ProducerTable:
         """Pairs of a time and the settled index at that time. They show how old a batch is."""
         self._old_index = -1
         """Producers without a batch after this index may expire."""
+        self.resets: Resets
         self.begin(settled_index, snapshot)
 
-    def begin(self, settled_index: int, snapshot: bytes) -> None:
+    def begin(self, settled_index: int, snapshot: bytes, reset: Reset = NO_RESET) -> None:
         """Replace the table with a snapshot. After a ValueError the table is unchanged."""
         entries = _list_decoder.decode(snapshot) if snapshot else []
         cold = cold_producers.ColdProducers()
@@ -115,6 +120,7 @@ class ProducerTable:
         recent = entries[-cold_producers.HOT_PRODUCERS :]
         self._packed = {_decoder.decode(entry)[0]: bytes(entry) for entry in recent}
         self._cold = cold
+        self.resets = Resets(reset)
         self._undo.clear()
         self._settled = settled_index
         self._ages.clear()
@@ -130,7 +136,8 @@ class ProducerTable:
     def producers(self) -> dict[int, Producer]:
         """Returns all producers by id."""
         entries = (*self._cold, *self._packed.values())
-        return {_decoder.decode(entry)[0]: _unpack(entry) for entry in entries}
+        every = ((_decoder.decode(entry)[0], self._unpack(entry)) for entry in entries)
+        return {producer_id: one for producer_id, one in every if one is not None}
 
     def list_recent_ids(self) -> list[int]:
         """The ids of the producers that are not cold, the least recently active first."""
@@ -144,7 +151,16 @@ class ProducerTable:
     def find(self, producer_id: int) -> Producer | None:
         """Returns the state of a producer, or None if it is unknown."""
         packed = self._packed.get(producer_id) or self._cold.find(producer_id)
-        return None if packed is None else _unpack(packed)
+        return None if packed is None else self._unpack(packed)
+
+    def _unpack(self, entry: bytes) -> Producer | None:
+        _, epoch, batches = _decoder.decode(entry)
+        first_offset = self.resets.last.offset
+        if batches and batches[0].base_offset < first_offset:
+            batches = [one for one in batches if one.base_offset >= first_offset]
+            if not batches:
+                return None
+        return Producer(epoch, tuple(batches))
 
     def check(self, header: BatchHeader) -> Written | None:
         """Returns the earlier batch that this batch duplicates, or None. Raises KafkaError."""
@@ -203,6 +219,7 @@ class ProducerTable:
     def rollback(self, index: int) -> None:
         """Undoes the batches after `index`, which were truncated from the log."""
         assert index >= self._settled, "settled entries must not be truncated"
+        self.resets.rollback(index)
         undo = self._undo
         while undo and undo[-1][0] > index:
             _, producer_id, before = undo.pop()
@@ -272,11 +289,6 @@ class ProducerTable:
         earlier = {producer_id: before for _, producer_id, before in reversed(self._undo)}
         settled = (self._packed | earlier).values()
         return self._cold.encode_with([msgspec.Raw(one) for one in settled if one is not None])
-
-
-def _unpack(entry: bytes) -> Producer:
-    _, epoch, batches = _decoder.decode(entry)
-    return Producer(epoch, tuple(batches))
 
 
 def _read_last_index(entry: bytes) -> int:

@@ -28,7 +28,7 @@ from quorate_broker.core.log.errors import CorruptLogError, UnreadableError
 from quorate_broker.core.log.log import Job, Log
 from quorate_broker.core.log.remote_log import RemoteLog
 from quorate_broker.core.log.segments.prefetch import Prefetch
-from quorate_broker.core.partition import append_times, log_start
+from quorate_broker.core.partition import append_times, log_start, sequence_resets
 from quorate_broker.core.partition.checkpoint_schedule import MIN_SHARE_BYTES, CheckpointSchedule
 from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.effects import Effects, LeaderChange, ProposeResult
@@ -147,6 +147,8 @@ class Replica:
         if corruption is not None:
             hard_state = HardState(max(hard_state.term, log.last_term), hard_state.vote)
         self._first_batches = FirstBatches()
+        self.sequence_resets = 0
+        """The topic's count of resets, as far as this broker knows; see `sequence_resets`."""
         self._settings = settings
         self._followed = ReplicatedLog(log, self._derived)
         self._raft = Raft(member, self._followed, hard_state, settings, random)
@@ -201,6 +203,11 @@ class Replica:
     def refuse_new_producers(self, refuses: bool) -> None:
         """Ends the loan, because the extension accepts new producers without asking."""
         self._derived.is_full = refuses
+
+    def set_sequence_resets(self, count: int) -> None:
+        """Ends the loan, because the extension knows the sequence numbers too."""
+        self.sequence_resets = count
+        self._append_due_reset()
 
     # ----------------------------------------------------------------------------------- inputs
 
@@ -486,6 +493,7 @@ class Replica:
     def drain(self, now_ms: int) -> Effects:
         """Returns the effects that have accumulated since the last drain."""
         self._lender.remove_lost_followers()
+        self._append_due_reset()
         self._drained_bytes = self.log.bytes_since_checkpoint
         try:
             ready = self._raft.ready(now_ms)
@@ -693,6 +701,15 @@ class Replica:
         self._check_corruption()
         if not self._raft.serving:
             self._refuse()
+
+    def _append_due_reset(self) -> None:
+        """A new leader gets here before it serves, and so before it lends its log."""
+        last = self._derived.resets.last
+        if self.sequence_resets > last.number and self._raft.role is Role.LEADER:
+            assert self._lender.loan is None, "the extension would keep the old sequence numbers"
+            offset = max(last.offset, self.log.next_offset)
+            content = sequence_resets.encode(self.sequence_resets, offset)
+            self._raft.append_internal(batch.InternalKind.SEQUENCE_RESET, content)
 
     def _append_changes(self, entries: log_start.Entries, now_ms: int) -> int:
         for kind, content in entries:

@@ -8,6 +8,7 @@ from quorate_broker.core.log.log import Log
 from quorate_broker.core.log.remote_log import RemoteLog
 from quorate_broker.core.partition.derived_state import DerivedState, ProducerState
 from quorate_broker.core.partition.lending import Lender, Loan
+from quorate_broker.core.partition.sequence_resets import Reset
 from quorate_broker.core.partition.transaction_table import (
     AbortedTransaction,
     TransactionalProducer,
@@ -83,6 +84,10 @@ class ReplicaState:
     def is_electing(self) -> bool:
         """Whether the replica campaigns with a chance to win, or still catches up with a leader."""
         return self._raft.is_electing
+
+    @property
+    def last_reset(self) -> Reset:
+        return self._derived.resets.last
 
     @property
     def refuses_new_producers(self) -> bool:

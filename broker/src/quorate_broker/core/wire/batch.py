@@ -171,6 +171,7 @@ class InternalKind(IntEnum):
     LOG_START = 3
     REMOTE_LOG = 4
     MIRROR = 5
+    SEQUENCE_RESET = 6
 
 
 class InternalEntry(msgspec.Struct, frozen=True):

@@ -176,6 +176,9 @@ class ConfigPublisher:
         if added := self.dynamic_config.without_effect - before:
             kafka_settings.warn(sorted(added))
         self._set_write_caching(image)
+        self.replica_manager.set_sequence_resets(
+            {one.id: one.sequence_resets for one in image.topics.values() if one.sequence_resets}
+        )
         self._wakeup.set()
 
     def _set_write_caching(self, image: Image) -> None:

@@ -160,6 +160,7 @@ class ReplicaManager:
         """The partitions by `topic_id.int` and index. Hashing the UUID itself is slow."""
         self._wanted: dict[str, ReplicaSpec] = {}
         self._write_caching: Mapping[uuid.UUID, WriteCaching] = {}
+        self._sequence_resets: Mapping[uuid.UUID, int] = {}
         self._sees_store = False
         self._folders = asyncio.Lock()
         """Held while a replica's directory is removed or reopened."""
@@ -252,6 +253,14 @@ class ReplicaManager:
         for group, partition in self._partitions.items():
             partition.set_write_caching(topics.get(self._wanted[group].topic_id))
 
+    def set_sequence_resets(self, topics: Mapping[uuid.UUID, int]) -> None:
+        """Pass on `Topic.sequence_resets`, before the topics get a batch under their new names."""
+        if topics == self._sequence_resets:
+            return
+        self._sequence_resets = topics
+        for group, partition in self._partitions.items():
+            partition.set_sequence_resets(topics.get(self._wanted[group].topic_id, 0))
+
     def invariants(self, partitions: Iterable[Partition] | None = None) -> None:
         """Asserts what holds between two turns of the event loop, for these partitions or all."""
         opened = self._partitions
@@ -308,6 +317,7 @@ class ReplicaManager:
         self._forget_undeleted(group)
         self._note_cut(replica)
         replica.set_write_caching(self._write_caching.get(wanted.topic_id))
+        replica.set_sequence_resets(self._sequence_resets.get(wanted.topic_id, 0))
         replica.follow_producers(functools.partial(self.producers_changed.add, group))
         self.producers_changed.add(group)
         partition = self._partitions[group] = Partition(replica, self, self.names)

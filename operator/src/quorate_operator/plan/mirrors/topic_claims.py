@@ -47,7 +47,6 @@ INTERNAL_TOPICS: Final = (
     "_confluent_balancer_*",
     "_discarded-*",
     "_redpanda.*",
-    "_tables",
 )
 """A mirror selects these topics only by a pattern that begins with an underscore."""
 NO_ROLE: Final = (

@@ -66,6 +66,11 @@ def test_an_acl_reaches_no_further_than_the_selection(source, spec, wanted):
     assert plan(source, "clicks", **spec) == parse(wanted)
 
 
+def test_the_source_appoints_no_writer_of_tables():
+    assert plan("a:t:_tables", "clicks") == set()
+    assert plan("a:t:_tables", "_tables") == parse("a:t:_tables")
+
+
 def test_no_new_acl_opens_or_locks_a_topic_of_this_cluster():
     source = "a:t:payroll a:t:pay+ !b:t:* a:t:cl+"
     wanted = "a:t:payments !b:t:payments !b:t:clicks a:t:cl+"

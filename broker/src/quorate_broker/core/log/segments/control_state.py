@@ -48,7 +48,7 @@ class ControlState:
                 self.starts.append((entry.index, decode_start(entry.content)))
             case InternalKind.REMOTE_LOG:
                 self.remotes += ((entry.index, remote_log.decode(entry.content)),)
-            case InternalKind.TERM_START | InternalKind.MIRROR:
+            case InternalKind.TERM_START | InternalKind.MIRROR | InternalKind.SEQUENCE_RESET:
                 pass
 
     def truncate_after(self, index: int) -> None:

@@ -19,6 +19,9 @@ LAST_RECORD = -100
 """Quorate's own timestamp, which requests the offset after the last record. With `read_committed`,
 only committed records count. The answer repeats the timestamp, because older versions of Kafka
 take it for a time."""
+LAST_RESET = -101
+"""Quorate's own timestamp, which requests the offset before which a partition has forgotten its
+producers' sequence numbers, or 0. Only mirrors ask for it, and only a source that is Quorate."""
 
 
 @struct

@@ -85,6 +85,8 @@ class Mark(msgspec.Struct, frozen=True):
     leader_epoch: int
     is_compacted: bool
     local_start_offset: int = 0
+    sequence_resets: int = 0
+    reset_offset: int = 0
 
 
 def subjects(image: Image) -> dict[PartitionId, Subject]:

@@ -101,6 +101,9 @@ class PartitionContents(msgspec.Struct, frozen=True):
     """The records before this offset were only in tiered storage. The extents include them."""
     problem: str = ""
     """Why the backup lacks records of this partition. Only then may the extents have gaps."""
+    sequence_resets: _Count = 0
+    reset_offset: _Count = 0
+    """The number and the offset of the log's last entry of `partition.sequence_resets`."""
 
     @property
     def size(self) -> int:

@@ -81,6 +81,7 @@ def move_partition(partition: PartitionContents, distance: int) -> PartitionCont
         start_offset=partition.start_offset + distance,
         end_offset=partition.end_offset + distance,
         local_start_offset=partition.local_start_offset + distance,
+        reset_offset=partition.reset_offset and partition.reset_offset + distance,
         extents=tuple(move_extent(extent, distance) for extent in partition.extents),
     )
 

@@ -123,6 +123,8 @@ class Attempt:
                 extents=tuple(self.uploads.extents[topic_id, index]),
                 local_start_offset=mark.local_start_offset,
                 problem=self._problems.get((topic_id, index), ""),
+                sequence_resets=mark.sequence_resets,
+                reset_offset=mark.reset_offset,
             )
             for (topic_id, index), mark in sorted(self._marks.items())
         )

@@ -19,7 +19,7 @@ from quorate_broker.core.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.core.log.segments import control_state
 from quorate_broker.core.log.segments.layout import Prefix
 from quorate_broker.core.metadata.records import Member
-from quorate_broker.core.partition import hosted
+from quorate_broker.core.partition import hosted, sequence_resets
 from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.replicated_log import load_derived_state
 from quorate_broker.core.raft import membership
@@ -83,11 +83,16 @@ class LogBuilder:
         self._log.put_state(self._start_offset - 1, hosted.pack_state(self._start_offset, content))
         self._skip_to(self._start_offset, term)
 
-    def finish(self, term: int) -> None:
-        """Append the entries of the new term, sync the log and close it."""
+    def finish(self, term: int, resets: int, reset_offset: int) -> None:
+        """Append the entries of the new term, sync the log and close it. The original log has had
+        so many `sequence_resets`, the last one at `reset_offset`."""
         log = self._log
         self._skip_to(self._start_offset, term)
         log.append_internal(InternalKind.TERM_START, term, b"", _NO_TIME)
+        if resets or reset_offset:
+            content = sequence_resets.encode(resets, min(reset_offset, log.next_offset))
+            index = log.append_internal(InternalKind.SEQUENCE_RESET, term, content, _NO_TIME)
+            self._derived.record_internal(InternalKind.SEQUENCE_RESET, content, index)
         for producer in sorted(self._derived.transactions.list_open()):
             marker = TransactionMarker(
                 producer.producer_id, producer.epoch, False, producer.coordinator_epoch

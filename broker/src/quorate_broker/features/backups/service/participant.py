@@ -274,6 +274,8 @@ async def _mark(pins: dict[PartitionId, _Pin]) -> tuple[Mark, ...]:
             pin.term,
             pin.is_compacted,
             pin.local_start_offset,
+            pin.source.partition.state.last_reset.number,
+            pin.source.partition.state.last_reset.offset,
         )
         for partition_id, pin in pins.items()
     )

@@ -121,9 +121,10 @@ class ReplicaRestorer:
         builder = await self._disks.call(
             lambda: LogBuilder(disk, path, settings, replica.voters, self._wall_ms)
         )
+        reset = replica.contents.sequence_resets, replica.contents.reset_offset
         try:
             await fill(builder)
-            await self._disks.call(lambda: builder.finish(replica.term))
+            await self._disks.call(lambda: builder.finish(replica.term, *reset))
         except BackupError, StoreError, OSError:
             await self._disks.call(builder.abandon)
             raise

@@ -156,7 +156,10 @@ class TopicBuilder:
         settings = self.dynamic_config.current
         in_store = InStore.of(source.has_object_store, source.uploads_all)
         return Replica(
-            msgspec.structs.replace(stored, topic_id=str(topic.id)),
+            # The new topic counts its own resets, and no client has the ids of its producers.
+            msgspec.structs.replace(
+                stored, topic_id=str(topic.id), sequence_resets=0, reset_offset=0
+            ),
             topic.partitions[stored.index].voters,
             topic_log(settings, topic.effective_config(settings)),
             restored_space.local_start(stored, source.uploads_all, in_store),

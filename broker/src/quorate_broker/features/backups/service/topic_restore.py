@@ -85,7 +85,7 @@ class TopicRestores:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
             except StoreError as error:
                 raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
-            await self._restore_links(contents, old_name, name)
+            await self._restore_links(manifest, contents, old_name, name)
             # A transaction that wrote to a deleted topic of this name would commit without that.
             await self.fencing.fence_writers((name, index) for index in new.assignments or ())
             command = commands.CreateTopics((msgspec.structs.replace(new, name=name),))
@@ -106,13 +106,17 @@ class TopicRestores:
             f"the topic {name} exists: restore it under another name, or delete it first",
         )
 
-    async def _restore_links(self, contents: Contents, old_name: str, name: str) -> None:
+    async def _restore_links(
+        self, manifest: Manifest, contents: Contents, old_name: str, name: str
+    ) -> None:
         """The cluster may never have had the topic's links, or has dropped them with a purge."""
         state = snapshot.decode(contents.metadata)
         links = erasures.list_connected(state.links or (), old_name)
         is_old = any(one.name == old_name and not one.created_ms for one in state.topics)
         if is_old or erasures.mark_unrecorded(old_name) in links:
             links.append(erasures.mark_unrecorded(name))
+        if manifest.cluster_id != self.controller.image.cluster_id:
+            links.append(erasures.mark_foreign(name))
         if old_name not in self.controller.image.topics:  # otherwise, the copies are that topic's
             links += [Link(name, one.target, one.kind) for one in links if one.source == old_name]
         if new := erasure_commands.list_new_links(self.controller.image, links):

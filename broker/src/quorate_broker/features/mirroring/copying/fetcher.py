@@ -1,14 +1,15 @@
 """Fetches the partitions that one source broker leads, as a `read_uncommitted` consumer.
 
 Each request names the leader epoch for which a partition was checked, so an election at the source
-always leads to a new check. Read next: `target`.
+always leads to a new check. An undelete causes an election, so the check also asks for the source's
+last reset of sequence numbers, which no fetch returns. Read next: `target`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from quorate_broker.core.partition.arrivals import MANY_ENTRIES
 from quorate_broker.core.security.sasl import AuthenticationFailed
@@ -100,14 +101,12 @@ class Fetcher:
     async def _verify(self, targets: list[Target]) -> None:
         self._session.restart()
         asked = {one: one.leader_epoch for one in targets}
-        by_topic: dict[str, list[Target]] = {}
-        for target in targets:
-            by_topic.setdefault(target.key.topic, []).append(target)
-        requests = _ask_for_starts(by_topic), _ask_for_epoch_ends(by_topic)
-        listed, ended = [await self._gateway.ask(self._node_id, request) for request in requests]
+        starts = await self._list_offsets(asked, EARLIEST)
+        ended = await self._gateway.ask(self._node_id, _ask_for_epoch_ends(asked))
+        with_resets = {one: at for one, at in asked.items() if one.copy.rules.follows_resets}
+        resets = await self._list_offsets(with_resets, list_offsets.LAST_RESET)
         known_raises = {one.key.topic: one.copy.rules.known_raises for one in targets}
         retention_ms = await source_retention.read(self._gateway, known_raises, self._node_id)
-        starts = {(t.name, p.partition_index): p for t in listed.topics for p in t.partitions}
         ends = {(t.topic, p.partition): p for t in ended.topics for p in t.partitions}
         for target, epoch in asked.items():
             place = target.key.topic, target.key.number
@@ -124,9 +123,19 @@ class Fetcher:
                 target.interrupt(
                     "the source's delete.retention.ms is unknown: allow DescribeConfigs"
                 )
+            elif (problem := _follow_reset(target, resets.get(place))) is not None:
+                target.interrupt(problem)
             else:
                 target.copy.limit_retention(retention_ms.get(target.key.topic))
                 target.verify(max(0, start.offset), (end.leader_epoch, end.end_offset), last)
+
+    async def _list_offsets(
+        self, asked: dict[Target, int], timestamp: int
+    ) -> dict[tuple[str, int], list_offsets.ListOffsetsPartitionResponse]:
+        if not asked:
+            return {}
+        listed = await self._gateway.ask(self._node_id, _ask_for_offsets(asked, timestamp))
+        return {(t.name, p.partition_index): p for t in listed.topics for p in t.partitions}
 
     def _is_at(self, target: Target, epoch: int) -> bool:
         """Whether an answer for this epoch still applies, since new metadata may have arrived."""
@@ -251,35 +260,59 @@ async def _verify_batches(target: Target, data: memoryview) -> Iterator[batches.
     return replay()
 
 
-def _ask_for_starts(by_topic: dict[str, list[Target]]) -> list_offsets.ListOffsetsRequest:
+def _follow_reset(
+    target: Target, answer: list_offsets.ListOffsetsPartitionResponse | None
+) -> str | None:
+    """Return why the copy may not continue yet. A version that lacks the request has no resets."""
+    if not target.copy.rules.follows_resets:
+        return None
+    if answer is None:
+        return "the source has not told where it has last reset the producers' sequence numbers"
+    if answer.error_code == ErrorCode.UNSUPPORTED_VERSION:
+        return None
+    if answer.error_code:
+        return describe_code(answer.error_code)
+    return None if target.adopt_reset(answer.offset) else "the leader cannot append entries now"
+
+
+def _group_by_topic(targets: Iterable[Target]) -> dict[str, list[Target]]:
+    by_topic: dict[str, list[Target]] = {}
+    for target in targets:
+        by_topic.setdefault(target.key.topic, []).append(target)
+    return by_topic
+
+
+def _ask_for_offsets(asked: dict[Target, int], timestamp: int) -> list_offsets.ListOffsetsRequest:
+    """`asked` has the leader epoch of each target."""
+
     def ask(target: Target) -> list_offsets.ListOffsetsPartition:
         return list_offsets.ListOffsetsPartition(
             partition_index=target.key.number,
-            current_leader_epoch=target.leader_epoch,
-            timestamp=EARLIEST,
+            current_leader_epoch=asked[target],
+            timestamp=timestamp,
         )
 
     topics = [
         list_offsets.ListOffsetsTopic(name=name, partitions=[*map(ask, targets)])
-        for name, targets in by_topic.items()
+        for name, targets in _group_by_topic(asked).items()
     ]
     return list_offsets.ListOffsetsRequest(replica_id=-1, topics=topics)
 
 
-def _ask_for_epoch_ends(by_topic: dict[str, list[Target]]) -> epochs.OffsetForLeaderEpochRequest:
+def _ask_for_epoch_ends(asked: dict[Target, int]) -> epochs.OffsetForLeaderEpochRequest:
     """Without a copied epoch, ask for the current one, which ends where the source's log ends."""
 
     def ask(target: Target) -> epochs.OffsetForLeaderPartition:
         copied = target.copy.source_epoch
         return epochs.OffsetForLeaderPartition(
             partition=target.key.number,
-            current_leader_epoch=target.leader_epoch,
-            leader_epoch=copied if copied >= 0 else target.leader_epoch,
+            current_leader_epoch=asked[target],
+            leader_epoch=copied if copied >= 0 else asked[target],
         )
 
     topics = [
         epochs.OffsetForLeaderTopic(topic=name, partitions=[*map(ask, targets)])
-        for name, targets in by_topic.items()
+        for name, targets in _group_by_topic(asked).items()
     ]
     return epochs.OffsetForLeaderEpochRequest(replica_id=-1, topics=topics)
 

@@ -167,6 +167,10 @@ class PartitionCopy:
             if header.next_offset > self.end:
                 self._append(header, data)
 
+    def adopt_reset(self, offset: int) -> None:
+        """See `MirroredLog.adopt_reset`."""
+        self._log.adopt_reset(offset)
+
     def append_reused(self, pieces: Iterable[batches.Piece]) -> None:
         """Append batches from a local topic. They no longer have the source's leader epochs."""
         self._is_local = True

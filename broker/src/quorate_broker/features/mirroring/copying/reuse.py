@@ -54,7 +54,7 @@ async def fill(target: Target, start: int, end: int, read: Read) -> None:
         failures = 0
 
 
-async def fill_exactly(target: Target, offsets: range, read: Read) -> bool:
+async def fill_exactly(target: Target, offsets: range, reset_offset: int, read: Read) -> bool:
     """Append these offsets from a topic in which nothing was deleted since it was a copy.
 
     Return False if that has to be tried again.
@@ -72,6 +72,7 @@ async def fill_exactly(target: Target, offsets: range, read: Read) -> bool:
             return False
         target.problem = ""
         with target.guarded():
+            copy.adopt_reset(reset_offset)
             copy.append_reused(batches.split_runs(data[:size], copy.term, 2))
             if not offsets:
                 copy.skip_to_start()

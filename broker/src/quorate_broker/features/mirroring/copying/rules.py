@@ -26,6 +26,8 @@ class Rules(NamedTuple):
     complete_ms: int = 0
     """When a former primary last had all records of the source, according to its history."""
     known_raises: int = 0
+    follows_resets: bool = False
+    """Whether the source can have `sequence_resets`, and all brokers here can read their entry."""
 
     def may_be_overtaken(self, is_first_copy: bool) -> bool:
         """Whether the copy continues after records that the source has deleted before their copy.

@@ -112,6 +112,13 @@ class Target:
         self.problem = problem
         self.asked_ms = None
 
+    def adopt_reset(self, offset: int) -> bool:
+        """Store the offset of the source's last reset. Return False if that has to wait."""
+        if offset > self.partition.state.last_reset.offset and self.may_change:
+            with self.guarded():
+                self.copy.adopt_reset(offset)
+        return offset <= self.partition.state.last_reset.offset
+
     def verify(
         self, start: int, epoch_end: tuple[int, int], last: batch.BatchHeader | None
     ) -> None:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import Mirror, MirrorSpec
-from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
+from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC, TABLES_TOPIC
 from quorate_broker.core.security import user_groups
 from quorate_broker.core.security.acls import (
     MAX_ACLS,
@@ -204,6 +204,8 @@ def _fits_topics(scope: Scope, acl: Acl, is_known: bool, is_here: bool) -> bool:
         return spec.schemas
     if not is_known and not is_here and (scope.foreign.meet(acl) or scope.stopped.meet(acl)):
         return False
+    if prefix is None and acl.name == TABLES_TOPIC:
+        return scope.copying.meet(acl)  # otherwise, it would appoint a writer of tables here
     if prefix is None:
         return selection.selects_topic(spec, acl.name) or scope.copying.meet(acl)
     is_selected = selection.selects_topics_from(spec, prefix) and (spec.schemas or bool(prefix))

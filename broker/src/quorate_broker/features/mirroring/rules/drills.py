@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import DrillEnd, Rebuild, State, TopicMirror
+from quorate_broker.features.mirroring.rules import predecessors
 from quorate_broker.features.mirroring.rules.promotion import Report, Reports
 from quorate_broker.features.mirroring.rules.transitions import state_of
 
@@ -63,11 +64,14 @@ def plan_rebuild(topic: Topic, reports: Sequence[Report]) -> Rebuild:
         known_raises=state.known_raises,
         keeps_trimmed=True,
         beneath=state.beneath,
+        predecessors=predecessors.list_for_copy(topic, state.copied_ends),
     )
     ends = state.copied_ends
     starts = tuple(min(report.start, end) for report, end in zip(reports, ends, strict=False))
     factor = topic.pending_factor or len(topic.partitions[0].wanted)
-    return Rebuild(str(topic.id), starts, ends, factor, first, topic.has_automatic_factor)
+    rebuild = Rebuild(str(topic.id), starts, ends, factor, first, topic.has_automatic_factor)
+    resets = tuple(min(one.reset_offset, end) for one, end in zip(reports, ends, strict=False))
+    return replace(rebuild, reset_offsets=resets) if any(resets) else rebuild
 
 
 def find_unfilled(rebuild: Rebuild, reports: Reports) -> str:

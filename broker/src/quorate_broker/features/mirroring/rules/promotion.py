@@ -47,6 +47,8 @@ class Report(msgspec.Struct, frozen=True):
     """The highest timestamp among the last records, or -1."""
     last_aborts: int = 0
     """How many markers at the end of a fenced log abort transactions with records in that log."""
+    reset_offset: int = 0
+    """The offset of the last of the log's `sequence_resets`."""
 
 
 Reports = Sequence[Report | None]

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple
 
+from quorate_broker.core.metadata import records
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import Mirror, Rebuild, Reuse, Source, TopicMirror
 from quorate_broker.core.partition.partition import Partition
@@ -127,7 +128,9 @@ class Copier:
             if not (mirror.is_copying and mirror.source_topic_id and mirror.name in image.mirrors):
                 continue
             partitions[mirror.name] += len(topic.partitions)
-            for target in self._update_targets(topic, uuid.UUID(mirror.source_topic_id), led):
+            source_id = uuid.UUID(mirror.source_topic_id)
+            is_quorate = image.mirrors[mirror.name].is_quorate
+            for target in self._update_targets(topic, source_id, led, is_quorate):
                 targets[topic.id, target.key.number] = target
                 if mirror.drill_end:
                     self._begin_rebuild(target, image.mirrors[mirror.name], tasks)
@@ -170,6 +173,7 @@ class Copier:
         image = self.controller.image
         offsets = range(found.starts[index], found.ends[index])
         old_id = uuid.UUID(found.topic_id)
+        reset_offset = found.reset_offsets[index] if found.reset_offsets else 0
 
         def read(offset: int) -> Awaitable[bytes]:
             new = image.topics.get(target.key.topic)
@@ -181,7 +185,7 @@ class Copier:
 
         while target.is_active and old_id in image.topics_by_id:
             async with self._reuse_turns:
-                if await reuse.fill_exactly(target, offsets, read):
+                if await reuse.fill_exactly(target, offsets, reset_offset, read):
                     return
             await asyncio.sleep(RETRY_S)
 
@@ -221,9 +225,11 @@ class Copier:
         return led
 
     def _update_targets(
-        self, topic: Topic, source_id: uuid.UUID, led: dict[int, Partition]
+        self, topic: Topic, source_id: uuid.UUID, led: dict[int, Partition], is_quorate: bool
     ) -> list[Target]:
+        can_store_resets = self.controller.image.feature_level >= records.SEQUENCE_RESETS
         current = rules.of_topic(topic, self.dynamic_config.current)
+        current = current._replace(follows_resets=is_quorate and can_store_resets)
         targets = []
         for index, partition in led.items():
             key = Key(topic.name, source_id, index)
@@ -235,6 +241,8 @@ class Copier:
                 or not target.copy.is_current
             ):
                 target = Target(partition, key, current, self.clock)
+            if current.follows_resets and not target.copy.rules.follows_resets:
+                target.interrupt("")  # only the checks ask for the source's last reset
             target.copy.rules = current
             if target.is_verified and target.may_change:
                 self._maintain(target)

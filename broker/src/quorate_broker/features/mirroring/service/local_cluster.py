@@ -181,6 +181,7 @@ class LocalCluster:
             state.start_offset,
             partition.log.recent_max_timestamp,
             _count_last_aborts(partition) if mirror and mirror.state is State.DEMOTING else 0,
+            state.last_reset.offset,
         )
 
     def list_progress(self) -> list[tuple[Topic, int, Progress]]:

@@ -83,7 +83,8 @@ async def step_down(link: Link) -> None:
     selected = [
         topic
         for topic in image.topics.values()
-        if topic.id not in foreign and selection.selects_topic(link.mirror.spec, topic.name)
+        if not (topic.internal or topic.id in foreign)
+        and selection.selects_topic(link.mirror.spec, topic.name)
     ]
     taken = succession.list_taken_over(selected, link.view, link.mirror)
     await _supersede(link, taken)

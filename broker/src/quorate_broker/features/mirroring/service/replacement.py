@@ -21,6 +21,7 @@ from quorate_broker.core.metadata.mirrors import Reuse, State
 from quorate_broker.core.metadata.topics.deleted_topics import MAX_NAME
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.features.mirroring.copying import reuse
+from quorate_broker.features.mirroring.rules import predecessors
 from quorate_broker.features.mirroring.rules.transitions import state_of
 from quorate_broker.features.mirroring.service import messages
 from quorate_broker.features.mirroring.service.link import Link
@@ -72,7 +73,13 @@ async def _note_shared(link: Link, topics: list[Topic]) -> None:
     starts = await source_topics.read_ends(link.source, sources, EARLIEST)
     for topic in (one for one in plain if one.name in starts and -1 not in starts[one.name]):
         ends = state_of(topic).diverged_at[: len(starts[topic.name])]
-        found[topic.name] = Reuse(str(topic.id), sources[topic.name].id, starts[topic.name], ends)
+        earlier = predecessors.list_for_copy(topic, ends)
+        source_id = sources[topic.name].id
+        found[topic.name] = Reuse(str(topic.id), source_id, starts[topic.name], ends, earlier)
+    for topic in (one for one in topics if one.name not in found):
+        earlier = predecessors.list_for_copy(topic, state_of(topic).diverged_at)
+        if earlier and (source := link.view.topics.get(topic.name)):  # it passes on only its table
+            found[topic.name] = Reuse(str(topic.id), source.id, (), (), earlier)
     await link.local.store(link.name, [], replace(link.mirror, reused=found | link.mirror.reused))
 
 
@@ -90,7 +97,8 @@ async def _lend(link: Link, name: str, found: Reuse) -> bool:
     if old is not None and old.name == name:  # it could not be deleted, or is in use again
         return old not in _list_given_up(link)
     if new is None:
-        return not await set_aside(link, name, found.topic_id)
+        is_lent = bool(found.ends) and await set_aside(link, name, found.topic_id)
+        return not (is_lent or _has_table_to_pass_on(link, name, found))
     if new.mirror and new.mirror.is_copying:
         reports = zip((await link.local.inspect([new]))[name], found.ends, strict=False)
         if not all(one and (one.end >= end or one.progress.is_verified) for one, end in reports):
@@ -98,6 +106,13 @@ async def _lend(link: Link, name: str, found: Reuse) -> bool:
     if old is not None and old.name in _list_names(name, found.topic_id):
         await _delete(link, [old])
     return True
+
+
+def _has_table_to_pass_on(link: Link, name: str, found: Reuse) -> bool:
+    """The table outlasts a purge of its topic, for as long as the source can give a new copy."""
+    source = link.view.topics.get(name)
+    has_source = source.id == found.source_topic_id if source else name in link.view.errors
+    return bool(found.predecessors) and has_source
 
 
 async def set_aside(link: Link, name: str, topic_id: str) -> bool:

@@ -44,7 +44,8 @@ async def make_plan(
     if verb in ("pause", "resume"):
         return plan.make(verb, action, facts)
     draft = Draft(verb, action, facts)
-    selects = (one for one in facts.others if selection.selects_topic(link.mirror.spec, one.name))
+    ordinary = (one for one in facts.others if not one.internal)
+    selects = (one for one in ordinary if selection.selects_topic(link.mirror.spec, one.name))
     others = [one for one in selects if draft.covers(one.name)] if verb == "reverse" else []
     if link.mirror.drill and verb != "reverse":
         others = [one for one in facts.others if one.name == SCHEMAS_TOPIC]

@@ -15,6 +15,7 @@ from quorate_broker.core.security.open_copies import Protection
 from quorate_broker.features.mirroring.rules import (
     actions,
     former_acls,
+    predecessors,
     roles,
     selection,
     settings,
@@ -67,6 +68,8 @@ async def add_topics(link: Link) -> None:
             problems[name] = SkippedTopic(name, Reason.AUTHORIZATION, NO_SETTINGS)
             continue
         state = transitions.begin(link.mirror, new[name])
+        replaced = predecessors.find(link.local.image, link.mirror, name, state)
+        state = replace(state, predecessors=replaced)
         count = len(new[name].leaders)
         if pending:
             state = replace(

@@ -6,7 +6,8 @@ to a `read_committed` consumer.) The timestamp -2 requests the log start offset,
 record with the greatest timestamp, and -4 requests the start of the local log.
 The timestamp -5 requests the last offset in tiered storage, and -6 requests the first offset that
 is not uploaded yet. For a topic that is not tiered, both return the offset -1 (unknown).
-Quorate's own timestamp `LAST_RECORD` requests the offset after the last record, for `groups.lag`.
+Quorate's own timestamp `LAST_RECORD` requests the offset after the last record, for `groups.lag`,
+and `LAST_RESET` the offset of the last of the `partition.sequence_resets`, for mirrors.
 A partition that occurs twice in a request is rejected, as in Kafka.
 
 A stale leader could return an end offset that is too low, because the new leader may have
@@ -152,6 +153,8 @@ async def _find(
     match timestamp:
         case SpecialTimestamp.LATEST:
             return end, -1, view.state.term
+        case list_offsets.LAST_RESET:
+            return view.state.last_reset.offset, timestamp, view.state.term
         case SpecialTimestamp.EARLIEST:
             found: Found = max(view.state.start_offset, view.mirror_mark.drill_start), -1
         case SpecialTimestamp.EARLIEST_LOCAL:
@@ -171,10 +174,7 @@ async def _find(
             raise KafkaError(
                 ErrorCode.UNSUPPORTED_VERSION, f"unknown special timestamp {timestamp}"
             )
-    if found is None:
-        return -1, -1, -1
-    offset, at_ms = found
-    return offset, at_ms, view.state.epoch_at(offset)
+    return (-1, -1, -1) if found is None else (*found, view.state.epoch_at(found[0]))
 
 
 def _before(end: int, found: Found) -> Found:

@@ -7,9 +7,12 @@ from typing import Any
 import msgspec
 
 from quorate_broker.core.log.recovery import distrust, recovery
+from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.partition.derived_state import DerivedState
+from quorate_broker.core.partition.replica import Replica
 from quorate_broker.core.partition.transaction_table import TransactionTable
 from quorate_broker.core.raft import leading
+from quorate_broker.core.raft.core import Role
 from quorate_broker.interfaces.kafka.fetch import offset_for_leader_epoch
 from quorate_broker.node.broker import Broker
 from quorate_broker.runtime.data_path.data_path import DataPath
@@ -58,6 +61,25 @@ def open_replicas_of_a_restored_topic_announce_no_leader(patch: Patch) -> None:
         broker._replicas.leaders.restore(groups)
 
     patch.setattr(Broker, "_restore_leaders", restore_silently)
+
+
+def a_renamed_topic_keeps_its_sequence_numbers(patch: Patch) -> None:
+    patch.setattr(Image, "_reset_sequences", lambda image, topic: topic)
+
+
+def each_leader_repeats_a_sequence_reset(patch: Patch) -> None:
+    append_due_reset = Replica._append_due_reset
+    terms: set[tuple[str, int]] = set()
+
+    def append_in_each_term(replica: Replica) -> None:
+        resets = replica._derived.resets
+        term = replica.member.group, replica.state.term
+        if replica.sequence_resets and replica.state.role is Role.LEADER and term not in terms:
+            terms.add(term)
+            resets.last = resets.last._replace(number=0)
+        append_due_reset(replica)
+
+    patch.setattr(Replica, "_append_due_reset", append_in_each_term)
 
 
 def the_producers_of_a_range_are_ignored(patch: Patch) -> None:
