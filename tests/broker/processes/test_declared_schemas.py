@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import datetime
 import json
@@ -94,6 +95,14 @@ async def operate(
         yield world, admin
 
 
+async def reconcile(world: TopicHarness, *topics: str) -> None:
+    """Runs passes until these new topics have leaders, whose election waits for a disk."""
+    async with asyncio.timeout(60):
+        await world.run()
+        while "Electing" in map(world.reason, topics):
+            await world.run()
+
+
 async def count_versions(admin: HttpAdmin, *subjects: str) -> list[int]:
     found = await admin.schemas(LEADER, subjects)
     assert isinstance(found, Registry), found
@@ -111,7 +120,7 @@ async def test_the_example_is_registered_checked_evolved_and_refused(broker, fil
             data = config_map["data"]
             config_map["data"] = data | {key: data[key].replace(old, new)}
             world.fake.put("configmaps", json.loads(json.dumps(config_map)))
-            await world.run()
+            await reconcile(world, "payments")
             return world.ready("payments")
 
         del topic["spec"]["clusterRef"]
@@ -144,7 +153,7 @@ async def test_a_reference_waits_for_a_version_that_another_resource_declares(br
         assert world.reason("boxes") == "ReferenceNotFound"
         world.declare("items", schemas=[{"type": "avro", "text": avro("Item", n="int")}])
         await world.run()
-        await world.run()
+        await reconcile(world, "items", "boxes")
         assert (world.reason("items"), world.reason("boxes")) == ("UpToDate", "UpToDate")
 
 

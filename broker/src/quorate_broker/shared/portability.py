@@ -47,6 +47,7 @@ _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
 _M_ARENA_MAX = -8
 _LARGE_BLOCK_BYTES = 4 << 20
+_KEPT_BYTES = 2 * _LARGE_BLOCK_BYTES
 _MACOS_OPEN_MAX = 10_240
 _MFD_CLOEXEC = 1
 _F_SETPIPE_SZ = 1031
@@ -377,7 +378,7 @@ def return_free_memory() -> None:
         _LIBC.malloc_trim(0)
 
 
-def limit_free_memory(heaps: int) -> None:
+def limit_free_memory(heaps: int, kept_bytes: int = _KEPT_BYTES) -> None:
     """Bound the memory that glibc keeps after it was freed. Call it before threads are started.
 
     By default, each thread has a heap whose free memory no other thread can use, and whose end
@@ -386,14 +387,14 @@ def limit_free_memory(heaps: int) -> None:
     """
     if IS_LINUX and hasattr(_LIBC, "malloc_trim"):
         _LIBC.mallopt(_M_ARENA_MAX, heaps)
-    reuse_memory_of_batches()
+    reuse_memory_of_batches(kept_bytes)
 
 
-def reuse_memory_of_batches() -> None:
+def reuse_memory_of_batches(kept_bytes: int = _KEPT_BYTES) -> None:
     """Let glibc keep a few freed megabytes, so that the next batch causes no page faults."""
     if IS_LINUX and hasattr(_LIBC, "malloc_trim"):
         _LIBC.mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK_BYTES)
-        _LIBC.mallopt(_M_TRIM_THRESHOLD, 2 * _LARGE_BLOCK_BYTES)
+        _LIBC.mallopt(_M_TRIM_THRESHOLD, kept_bytes)
 
 
 def memory_limit_files(root: Path) -> Iterator[Path]:

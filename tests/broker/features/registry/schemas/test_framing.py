@@ -26,3 +26,14 @@ def test_a_header_has_precedence_and_contains_the_message_indexes() -> None:
 @pytest.mark.parametrize("data", [None, b"", bytes(4), b"\1short", b"plain text"])
 def test_other_data_names_no_schema(data: bytes | None) -> None:
     assert framing.split(data, [("__value_schema_id", None)]) is None
+
+
+def test_many_records_are_split_like_single_ones() -> None:
+    parts = [b"", b"\0", b"\1" * 5, b"\1" * 20, b"{}", framing.join(7, b"a"), framing.join(8, b"")]
+    headers = [(), ((framing.VALUE_HEADER, framing.write_prefix(7)),), (("other", None),)]
+    records = [(data, listed) for data in parts for listed in headers] * 2
+    expected: dict[object, dict[int, bytes]] = {}
+    for at, (data, listed) in enumerate(records):
+        frame = framing.split(data, listed) or framing.Framed(None, data)
+        expected.setdefault(frame.schema, {})[at] = frame.payload
+    assert framing.split_all(*zip(*records, strict=True), is_key=False) == expected

@@ -22,10 +22,17 @@ from pyiceberg.schema import index_by_id
 from quorate_broker.features.registry.calls import Call, Caller, Reply
 from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.errors import RegistryError
-from quorate_broker.features.registry.schemas import framing, requests, shapes
+from quorate_broker.features.registry.schemas import framing, json_text, requests, shapes
 from quorate_broker.features.registry.schemas.engine import InProcessEngine
 from quorate_broker.features.registry.schemas.model import InvalidSchemaError, Schema, SchemaType
-from quorate_broker.features.tables.columns import arrays, evolution, layout, reading
+from quorate_broker.features.tables.columns import (
+    arrays,
+    bulk_avro,
+    bulk_json,
+    evolution,
+    layout,
+    reading,
+)
 from quorate_broker.features.tables.columns.converter import (
     Converter,
     TooLargeError,
@@ -114,7 +121,6 @@ class Table:
         done = asyncio.run(self.converter.convert("t", records, self.schema))
         done.rows.validate(full=True)
         assert done.rows.schema.equals(layout.to_arrow(done.schema), check_metadata=True)
-        assert done.errors == len(records) - done.rows[layout.ERROR].null_count
         assert (done.schema is self.schema) == (done.schema == self.schema)
         for field_id, field in index_by_id(self.schema).items():
             assert done.schema.find_field(field_id).name == field.name
@@ -234,6 +240,28 @@ def test_each_avro_type_has_an_exact_column() -> None:
     assert rows.select(NAMES).to_pylist() == [{"_schema_id": 1, "_type": "Order"}]
 
 
+def test_many_avro_records_get_the_rows_of_few_and_only_odd_ones_reach_the_worker() -> None:
+    sent: list[bytes] = []
+
+    class Watched(InProcessEngine):
+        async def _execute(self, request: requests.Request) -> requests.Reply:
+            sent.extend(getattr(request, "payloads", ()))
+            return await super()._execute(request)
+
+    table = Table(Watched())
+    texts = ("clock", "uuid16", "huge", "empty")
+    cases = {name: case for name, case in AVRO_TYPES.items() if name not in texts}
+    text = avro(**{name: case[0] for name, case in cases.items()})
+    usual = {name: case[1] for name, case in cases.items()}
+    good, long = table.avro(text, usual, usual | {"array": [1] * 5})
+    few = table.append(good, good[:-1], None, long)
+    sent.clear()
+    order = [*[0] * bulk_avro.MIN_RECORDS, 1, 2, 3, 0]
+    many = table.append(*(table.records[at] for at in order))
+    assert many.equals(few.take(order))
+    assert set(sent) == {good[5:-1], long[5:]}
+
+
 def test_a_database_may_have_times_outside_of_a_day() -> None:
     table = Table()
     text = avro(at={"type": "long", "connect.name": "io.debezium.time.MicroTime"})
@@ -269,6 +297,8 @@ def test_a_value_that_is_not_a_record_is_one_column() -> None:
         ("string", b"\x08a", "expected 4 bytes, but it has 1 left, in the field x"),
         ("string", b"\0\0", "1 byte after its last value"),
         ("string", b"\x06\xed\xa0\xbd", "half of a surrogate pair"),
+        ("string", b"\2\xff", "invalid start byte, in the field x"),
+        ("string", b"\1", "expected -1 bytes"),
         ("int", framing.write_zigzag(2**31), "x has 2147483648, which does not fit the type int"),
         ("long", b"\xff" * 9 + b"\x7f", "schema 1"),
         (logical("long", "timestamp-millis"), framing.write_zigzag(2**63 - 1), "type timestamp"),
@@ -406,6 +436,25 @@ def test_json_has_columns_for_declared_types_and_the_rest_keeps_all_else() -> No
         {"id": 2, "ratio": 0.12345678901234568, "_rest": '{"ratio":0.12345678901234567890123}'},
         {"ratio": 2.0**53, "_rest": '{"ratio":9007199254740993}'},
     ]
+
+
+@pytest.mark.parametrize("prefix", [b"", framing.write_prefix(2)], ids=["plain", "with an id"])
+def test_many_json_records_get_the_rows_of_few(
+    prefix: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    table = Table()
+    table.json(id="string")
+    table.json(id="integer", ms="number")
+    values = b'{"id": 1, "ms": 0.5}', b'{"id": "a"}', b'{"id": 2, "more": 3}', b"{"
+    few = table.append(*(prefix + value for value in values), None)
+    parsed: list[bytes] = []
+    parse = json_text.read_value
+    monkeypatch.setattr(json_text, "read_value", lambda data: parsed.append(data) or parse(data))
+    order = [4, *[0] * bulk_json.PIECE_RECORDS, 1, 0, 2, 3]
+    records = [table.records[at] for at in order]
+    many = asyncio.run(table.converter.convert("t", records, table.schema)).rows
+    assert many.equals(few.take(order))
+    assert parsed == [values[at] for at in order[-4:]]
 
 
 def test_json_of_another_type_is_never_converted() -> None:

@@ -6,7 +6,9 @@ Subclasses decide where the libraries run. Read next: `worker`, which nodes use,
 from __future__ import annotations
 
 import abc
+import bisect
 import hashlib
+import itertools
 from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
@@ -198,17 +200,13 @@ class InProcessEngine(SchemaEngine):
 
 def _batches(records: Sequence[bytes]) -> Iterator[list[bytes]]:
     """Split records so that other callers get their turn. A large record has its own batch."""
-    batch: list[bytes] = []
-    size = 0
-    for record in records:
-        if batch and (len(batch) == BATCH_RECORDS or size + len(record) > BATCH_BYTES):
-            yield batch
-            batch = []
-            size = 0
-        batch.append(record)
-        size += len(record)
-    if batch:
-        yield batch
+    offsets = list(itertools.accumulate(map(len, records), initial=0))
+    start = 0
+    while start < len(records):
+        fitting = bisect.bisect_right(offsets, offsets[start] + BATCH_BYTES) - 1 - start
+        end = start + max(1, min(fitting, BATCH_RECORDS))
+        yield list(records[start:end])
+        start = end
 
 
 def _check_size(schema: Schema) -> None:

@@ -181,13 +181,14 @@ def _verify(schema: ParsedSchema, payload: bytes) -> model.Mismatch | None:
 def _convert(records: list[bytes], convert: Callable[[bytes], object]) -> list[msgspec.Raw | str]:
     results: list[msgspec.Raw | str] = []
     remaining = requests.MAX_RESULT_BYTES
+    pack = msgspec.msgpack.encode
     for record in records:
         try:
-            result = _packed(convert(record))
-            if len(result) > remaining:
+            result = pack(convert(record))
+            if (size := len(result)) > remaining:
                 raise RecordError(f"{requests.TOO_LARGE} {requests.MAX_RESULT_BYTES:,} bytes")
-            remaining -= len(result)
-            results.append(result)
+            remaining -= size
+            results.append(msgspec.Raw(result))
         except RecordError as error:
             results.append(model.shorten(str(error)))
         except RecursionError:

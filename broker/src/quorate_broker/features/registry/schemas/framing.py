@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import collections
 import io
+import itertools
 import uuid
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ _ID_MAGIC = b"\x00"
 _ID_END = 5
 _GUID_MAGIC = b"\x01"
 _GUID_END = 17
+_LAST_MAGIC = _GUID_MAGIC[0]
 _MAX_INDEXES = 32
 """No schema has messages that are nested so deeply."""
 
@@ -47,20 +49,26 @@ def split_all(
     parts: Sequence[bytes | None], headers: Sequence[records.Headers], *, is_key: bool
 ) -> dict[int | uuid.UUID | None, dict[int, bytes]]:
     """Return the payloads of each schema by their positions, and under None the data that names no
-    schema. Unlike `split`, it makes no object for a record with the usual prefix."""
+    schema. Unlike `split`, it parses the usual prefix only once."""
     header = KEY_HEADER if is_key else VALUE_HEADER
-    named = {at for at, listed in enumerate(headers) for name, _ in listed if name == header}
+    with_headers = itertools.compress(itertools.count(), headers)
+    named = {at for at in with_headers for name, _ in headers[at] if name == header}
     found: dict[int | uuid.UUID | None, dict[int, bytes]] = collections.defaultdict(dict)
+    by_prefix: dict[bytes, dict[int, bytes]] = {}
     for at, data in enumerate(parts):
         if data is None:
             continue
-        if at in named or (data and data[0] == _GUID_MAGIC[0]):
-            frame = split(data, headers[at], is_key=is_key)
-            found[frame.schema if frame else None][at] = frame.payload if frame else data
-        elif len(data) >= _ID_END and data[0] == _ID_MAGIC[0]:
-            found[int.from_bytes(data[1:_ID_END])][at] = data[_ID_END:]
-        else:
-            found[None][at] = data
+        if at not in named:
+            if not data or data[0] > _LAST_MAGIC:
+                found[None][at] = data
+                continue
+            if (payloads := by_prefix.get(data[:_ID_END])) is not None:
+                payloads[at] = data[_ID_END:]
+                continue
+        frame = split(data, headers[at], is_key=is_key)
+        found[frame.schema if frame else None][at] = frame.payload if frame else data
+        if frame and isinstance(frame.schema, int):
+            by_prefix[write_prefix(frame.schema)] = found[frame.schema]
     return found
 
 

@@ -7,6 +7,7 @@ import functools
 import json
 import math
 import re
+import sys
 from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
@@ -20,6 +21,8 @@ BYTE_ORDER_MARK = "\ufeff"
 _ENCODER = msgspec.json.Encoder(decimal_format="number")
 _STRING_OR_SPACE = re.compile(rb'("(?:[^"\\]++|\\.)*+")|\s++')
 _TOO_DEEP = f"it is nested more than {MAX_DEPTH} levels deep"
+_FLOAT_DIGITS = sys.float_info.dig
+"""A float prints any number with this many digits again, unless an exponent makes it extreme."""
 
 
 def _finite(text: str) -> float:
@@ -53,10 +56,18 @@ def read_record(data: bytes, parse_float: Callable[[str], object], *, is_input: 
 
 def _exact(text: str) -> float | Decimal:
     number = float(text)
-    if repr(number) == text:
+    is_short = len(text) <= _FLOAT_DIGITS and "e" not in text and "E" not in text
+    if is_short or repr(number) == text:
         return number
     digits = Decimal(text)
     return number if Decimal(repr(number)) == digits else digits
+
+
+def read_double(text: str) -> float:
+    """Raises ValueError if a float would print other digits."""
+    if isinstance(number := _exact(text), Decimal):
+        raise ValueError(text)
+    return number
 
 
 _VALUE_DECODER = msgspec.json.Decoder(float_hook=_exact)
@@ -66,7 +77,9 @@ def read_value(data: bytes) -> Any:
     """Parse a stored record. A number is a Decimal only if a float would print other digits."""
     try:
         value = _VALUE_DECODER.decode(data)
-        return value if data.count(b"{") + data.count(b"[") <= MAX_DEPTH else _check_depth(value)
+        # Unlike `count`, `replace` searches with `memchr`, which is several times faster.
+        brackets = len(data) - len(data.replace(b"{", b"").replace(b"[", b""))
+        return value if brackets <= MAX_DEPTH else _check_depth(value)
     except ValueError, ArithmeticError, RecursionError:
         # The library refuses a byte order mark, and the escape of a lone surrogate.
         return read_record(data, _exact, is_input=False)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import enum
 import functools
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -18,6 +18,7 @@ MAX_FIELDS = 1_000
 """The fields of one schema that get a column, including the nested ones."""
 MAX_LEVELS = 16
 MAX_PRECISION = 38
+NULL_BRANCH = -1
 
 
 class Holds(enum.StrEnum):
@@ -40,6 +41,19 @@ class Holds(enum.StrEnum):
     """Its keys are strings."""
 
 
+class AvroEncoding(msgspec.Struct, frozen=True, omit_defaults=True):
+    """How Avro encodes a column's values, for a reader that does not parse the schema."""
+
+    type: str
+    """The name of the type in Avro. Only a union with a choice is a `union`."""
+    size: int | None = None
+    """The size of a `fixed`."""
+    symbols: str = ""
+    """The symbols of an enum, with spaces between them."""
+    branches: tuple[int, ...] = ()
+    """For each branch of a union, `NULL_BRANCH`, or its number among the other branches."""
+
+
 class Shape(msgspec.Struct, frozen=True, dict=True, omit_defaults=True):
     holds: Holds
     children: tuple[Shape, ...] = ()
@@ -48,9 +62,16 @@ class Shape(msgspec.Struct, frozen=True, dict=True, omit_defaults=True):
     scale: int = 0
     """The digits after the point of a decimal, or of a timestamp's seconds."""
     name: str = ""
-    """The name of the field that has this shape."""
+    """The name of the field that has this shape, or of a whole Avro record's type."""
     alias: str = ""
     """Protobuf's JSON name."""
+    is_utf8: bool = False
+    """Whether a string's cell has its checked bytes, which need no conversion on their way."""
+    avro: AvroEncoding | None = None
+    """None also if the cell is not simply the value, but a text that describes it."""
+
+    def encoded_as(self, avro: AvroEncoding) -> Shape:
+        return msgspec.structs.replace(self, avro=avro)
 
     def named(self, name: str, alias: str = "") -> Shape:
         return msgspec.structs.replace(self, name=name, alias=alias)
@@ -63,9 +84,10 @@ class Shape(msgspec.Struct, frozen=True, dict=True, omit_defaults=True):
 
 JSON = Shape(Holds.JSON)
 STRING = Shape(Holds.STRING)
+UTF8 = Shape(Holds.STRING, is_utf8=True)
 
 
-class Cells(NamedTuple):
+class Cells(msgspec.Struct, array_like=True, gc=False):
     """One record."""
 
     name: str

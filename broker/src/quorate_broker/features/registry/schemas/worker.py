@@ -21,7 +21,7 @@ from dataclasses import dataclass
 import msgspec
 
 from quorate_broker.features.registry.schemas import requests, worker_host
-from quorate_broker.features.registry.schemas.engine import SchemaEngine
+from quorate_broker.features.registry.schemas.engine import BATCH_BYTES, SchemaEngine
 from quorate_broker.features.registry.schemas.model import (
     InvalidSchemaError,
     SchemaError,
@@ -35,6 +35,8 @@ logger = logging.getLogger("quorate_broker.schemas.worker")
 _INHERITED_VARIABLES = ("PYTHON", "LD_", "PATH", "HOME", "TMPDIR")
 """The prefixes of the environment variables that the child inherits. Other variables can contain
 the node's credentials."""
+_BUFFER_BYTES = 2 * BATCH_BYTES
+"""A batch or its reply fits into the socket, so its sender need not be woken to continue."""
 LEAST_MEMORY_BYTES = 64 << 20
 """What a child may take even on a node that is short of memory, so that small requests succeed."""
 
@@ -250,7 +252,9 @@ async def _spawn(program: Program, cpu_s: float, memory_bytes: int) -> _Child:
     names = [name for name in os.environ if name.startswith(_INHERITED_VARIABLES)]
     ours, theirs = socket.socketpair()
     with theirs, contextlib.ExitStack() as on_error:
-        reader, writer = await asyncio.open_connection(sock=ours)
+        for end in ours, theirs:
+            end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _BUFFER_BYTES)
+        reader, writer = await asyncio.open_connection(sock=ours, limit=_BUFFER_BYTES)
         on_error.callback(writer.close)
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-P", "-m", program.module),

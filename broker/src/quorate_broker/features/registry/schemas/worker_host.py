@@ -17,7 +17,7 @@ import msgspec
 
 from quorate_broker.features.registry.schemas import requests
 from quorate_broker.features.registry.schemas.executor import Executor
-from quorate_broker.shared.portability import die_with, limit_memory
+from quorate_broker.shared.portability import die_with, limit_memory, reuse_memory_of_batches
 
 OUT_OF_MEMORY = 12
 RECURSION_LIMIT = 5000
@@ -50,4 +50,5 @@ def _serve(
 
 
 if __name__ == "__main__":
+    reuse_memory_of_batches()
     run(Executor().execute, requests.Request)

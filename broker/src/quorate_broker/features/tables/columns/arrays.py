@@ -1,7 +1,8 @@
 """Builds Arrow arrays from the cells of many records, one column at a time.
 
 Arrow's own conversion would take `true` for the number 1, and a string for a list of characters.
-So each column's types are checked first, and only a column with a surprise goes value by value.
+So each column's types are checked first. Only a column with an unexpected type is converted value
+by value. A *cell* is the value of one field in one record.
 """
 
 from __future__ import annotations
@@ -23,8 +24,9 @@ from quorate_broker.features.registry.schemas.shapes import Holds, Shape
 from quorate_broker.features.registry.schemas.values import has_surrogate
 
 MAX_CELLS = 4_000_000
-"""The values of one call, including the nulls. A null takes no bytes in a record, but in Arrow."""
+"""One call builds at most this many values. Nulls count, because they take memory in Arrow."""
 _UNITS = {3: "ms", 6: "us"}
+"""Arrow's unit for a timestamp with this many decimal places."""
 _QUOTED_CHARACTERS = 80
 
 
@@ -59,12 +61,22 @@ class TooManyCellsError(Exception):
 class Built(NamedTuple):
     array: pa.Array
     misfits: _Misfits
-    """The reason for each position whose value does not fit. The array has only a part of it."""
+    """Why the records at these positions do not fit. Their entries in `array` are incomplete."""
     rests: Sequence[bytes | None]
+    """For each record, JSON with what its columns lack or round."""
+
+
+class Bulk(NamedTuple):
+    """What `bulk_avro` or `bulk_json` has read."""
+
+    array: pa.Array
+    """It has an entry for each record that is not `left`."""
+    left: list[int]
+    """The indexes of the records that must be read one by one."""
 
 
 def from_cells(records: Sequence[shapes.Cells], shape: Shape) -> Built:
-    """Raises TooManyCellsError."""
+    """Build the array of decoded Avro or Protobuf records. Raises TooManyCellsError."""
     misfits: _Misfits = {}
     cells = [record.cell for record in records]
     array = _Builder(is_json=False).build(cells, shape, "", misfits)
@@ -72,7 +84,7 @@ def from_cells(records: Sequence[shapes.Cells], shape: Shape) -> Built:
 
 
 def from_json(documents: Sequence[Any], shape: Shape) -> Built:
-    """Raises TooManyCellsError."""
+    """Build the array of parsed JSON documents. Raises TooManyCellsError."""
     misfits: _Misfits = {}
     builder = _Builder(is_json=True)
     array = builder.build(documents, shape, "", misfits)
@@ -108,9 +120,7 @@ class _Builder:
             cells = [cell if type(cell) is container else blank for cell in cells]
         if shape.holds is not Holds.STRUCT:
             return self._collections(cells, shape, path, misfits, mask)
-        children = list(self._fields(cells, shape, path, misfits))
-        names = [str(at) for at in range(len(children))]  # `evolution` names them
-        return pa.StructArray.from_arrays(children, names, mask=mask)
+        return join_fields(list(self._fields(cells, shape, path, misfits)), mask)
 
     def _spend(self, count: int) -> None:
         self._cells_left -= count
@@ -121,7 +131,8 @@ class _Builder:
         self, structs: Sequence[Any], shape: Shape, path: str, misfits: _Misfits
     ) -> Iterator[pa.Array]:
         if structs and not self._is_json:
-            for child, cells in zip(shape.children, zip(*structs, strict=True), strict=True):
+            for at, child in enumerate(shape.children):
+                cells = [struct[at] for struct in structs]
                 yield self.build(cells, child, f"{path}.{child.name}", misfits)
             return
         present = set().union(*structs)
@@ -132,9 +143,8 @@ class _Builder:
                 found = list(map(dict.get, structs, itertools.repeat(child.name)))
                 yield self.build(found, child, f"{path}.{child.name}", misfits)
             else:
-                self._spend(len(structs) * _count_nulls(child))
-                kind = self.build([], child, path, misfits).type
-                yield self._share_nulls(len(structs), kind)
+                self._spend(len(structs) * count_nulls(child))
+                yield self._share_nulls(len(structs), find_type(child))
 
     def _collections(
         self, cells: Sequence[Any], shape: Shape, path: str, misfits: _Misfits, mask: pa.Array
@@ -157,11 +167,13 @@ class _Builder:
     def _scalars(
         self, cells: Sequence[Any], shape: Shape, path: str, misfits: _Misfits
     ) -> pa.Array:
+        if shape.is_utf8 and any(cell is not None for cell in cells):
+            return pa.array(cells, pa.large_binary()).view(pa.large_string())
         if self._is_json and shape.holds is Holds.JSON:
             cells = [None if cell is None else json_text.write_record(cell) for cell in cells]
         found = set(map(type, cells))
         if found == {NoneType}:
-            return self._share_nulls(len(cells), _to_array([], shape).type)
+            return self._share_nulls(len(cells), find_type(shape))
         if found <= {NoneType, *_SCALARS[shape.holds].types}:
             with contextlib.suppress(pa.ArrowInvalid, OverflowError, UnicodeError):
                 return _to_array(cells, shape)
@@ -174,17 +186,51 @@ class _Builder:
         return _to_array(fitted, shape)
 
 
-def _count_nulls(shape: Shape) -> int:
+def join_fields(children: Sequence[pa.Array], is_null: pa.Array | None) -> pa.Array:
+    names = [str(at) for at in range(len(children))]  # `evolution` names them
+    return pa.StructArray.from_arrays(children, names, mask=is_null)
+
+
+def find_type(shape: Shape) -> pa.DataType:
+    inner = list(map(find_type, shape.children))
+    match shape.holds:
+        case Holds.STRUCT:
+            return pa.struct([(str(at), kind) for at, kind in enumerate(inner)])
+        case Holds.LIST:
+            return pa.large_list(*inner)
+        case Holds.MAP:
+            return pa.map_(pa.large_string(), *inner)
+        case Holds.DECIMAL:
+            return pa.decimal128(shape.precision, shape.scale)
+    return _SCALARS[shape.holds].arrow
+
+
+def count_nulls(shape: Shape) -> int:
     """Return the cells of one null. A null struct has a null in each field."""
-    return 1 + sum(map(_count_nulls, shape.children if shape.holds is Holds.STRUCT else ()))
+    return 1 + sum(map(count_nulls, shape.children if shape.holds is Holds.STRUCT else ()))
+
+
+def find_limit(shape: Shape) -> int:
+    """Return the least integer that is too large for a column of integers, dates or times."""
+    factor = 1000 if shape.scale == 3 else 1  # from milliseconds to microseconds
+    bits: int = _SCALARS[shape.holds].arrow.bit_width
+    return (1 << bits - 1) // factor
+
+
+def convert_integers(counts: pa.Array, shape: Shape) -> pa.Array:
+    """Return a column of integers, dates or times. Raises ArrowInvalid beyond its limit."""
+    arrow = _SCALARS[shape.holds].arrow
+    if shape.holds in (Holds.INSTANT, Holds.LOCAL):
+        return counts.view(pa.timestamp(_UNITS[shape.scale], arrow.tz)).cast(arrow)
+    return counts if shape.holds is Holds.LONG else counts.cast(pa.int32()).view(arrow)
 
 
 def _to_array(cells: Sequence[Any], shape: Shape) -> pa.Array:
     arrow = _SCALARS[shape.holds].arrow
     if shape.holds is Holds.DECIMAL:
-        return pa.array(cells, arrow).cast(pa.decimal128(shape.precision, shape.scale))
+        return pa.array(cells, arrow).cast(find_type(shape))
     if shape.holds in (Holds.INSTANT, Holds.LOCAL):
-        return pa.array(cells, pa.timestamp(_UNITS[shape.scale], arrow.tz)).cast(arrow)
+        return convert_integers(pa.array(cells, pa.int64()), shape)
     return pa.array(cells, arrow)
 
 
@@ -197,8 +243,7 @@ def _fit(cell: Any, shape: Shape) -> Any:
             return numbers.to_float(cell)
         return None
     if is_number and int in scalar.types:
-        factor = 1000 if shape.scale == 3 else 1  # from milliseconds to microseconds
-        limit = (1 << scalar.arrow.bit_width - 1) // factor
+        limit = find_limit(shape)
         digits = Decimal(repr(cell)) if isinstance(cell, float) else cell
         return int(digits) if -limit <= digits < limit and digits == int(digits) else None
     if type(cell) not in scalar.types or (isinstance(cell, str) and has_surrogate(cell)):

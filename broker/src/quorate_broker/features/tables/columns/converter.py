@@ -1,4 +1,4 @@
-"""Converts the records of a table to its rows. Every record becomes one row.
+"""Converts the records of a topic to the rows of its table. Every record becomes one row.
 
 records ─▶ reading ─▶ arrays ─▶ evolution ─▶ rows, and the schema that they need
 """
@@ -21,17 +21,19 @@ from quorate_broker.features.registry.schemas.engine import SchemaEngine
 from quorate_broker.features.registry.schemas.worker import WorkerEngine
 from quorate_broker.features.tables.columns import arrays, evolution, layout
 from quorate_broker.features.tables.columns.reading import PartReader, Parts, Reading
+from quorate_broker.features.tables.stand_ins import KeptHeaders
 from quorate_broker.interfaces.client.reader import Fetched
 
 __all__ = ["Converted", "Converter", "TooLargeError", "UnavailableError", "count_step"]
 
 MAX_STEP_RECORDS = 8_192
+"""Records are converted in steps on the event loop, and no other table advances during one."""
 MAX_STEP_BYTES = 32 << 20
-"""The memory of a step's rows. Each null takes some, so small records can make large rows."""
+"""The rows of a step may take this much memory. Nulls count, so small records can reach it."""
 
 
 class TooLargeError(Exception):
-    """The rows need more than `MAX_STEP_BYTES`. One record never does."""
+    """The rows need more than `MAX_STEP_BYTES`. This is never raised for a single record."""
 
     def __init__(self, count: int) -> None:
         self.count = count
@@ -42,9 +44,8 @@ class Converted(NamedTuple):
     rows: pa.Table
     schema: Schema
     """The given schema itself, unless the rows need more."""
-    errors: int
-    has_unknown_ids: bool
-    """Whether a key or a value seems to name a schema that the registry lacks."""
+    lacks_schemas: bool
+    """Whether a schema that the registry has yet to get could give a row other columns."""
 
 
 def count_step(schema: Schema) -> int:
@@ -67,8 +68,10 @@ class Converter:
     async def convert(
         self, topic: str, records: Sequence[Fetched], schema: Schema, *, last_column_id: int = 0
     ) -> Converted:
-        """New columns get ids above `last_column_id`, and above those of the schema.
-        Raises TooLargeError."""
+        """Return one row for each record, in the same order. Raises TooLargeError.
+
+        New columns get ids above `last_column_id`, and above those of the schema.
+        """
         headers = [record.headers for record in records]
         values = await self._read(Parts(topic, [record.value for record in records], headers))
         keys = await self._read(Parts(topic, [record.key for record in records], headers, True))
@@ -77,16 +80,16 @@ class Converter:
         if size > MAX_STEP_BYTES and len(records) > 1:
             raise TooLargeError(max(1, len(records) * MAX_STEP_BYTES // (2 * size)))
         rows = placed.build_rows(records)
-        has_unknown_ids = keys.has_unknown_ids or values.has_unknown_ids
-        return Converted(rows, placed.schema, len(values.errors), has_unknown_ids)
+        lacks_schemas = keys.lacks_schemas or values.lacks_schemas
+        return Converted(rows, placed.schema, lacks_schemas)
 
     async def compare(
         self, topic: str, records: Sequence[Fetched], rows: pa.Table, schema: Schema
     ) -> dict[int, str]:
         """Return the position of each row that differs from its record, with a column's name.
 
-        The registry may have changed since a row was written. So the row says which schema applies,
-        and whether one does.
+        The registry may have changed since a row was written. So each record is read with the
+        schema that its row names, or without one if the row names none.
         """
         rows = layout.conform(rows, schema)
         headers = [record.headers for record in records]
@@ -119,7 +122,7 @@ class Converter:
 
 
 class _Piece(NamedTuple):
-    """The columns of some rows."""
+    """Some columns of the rows at `positions`."""
 
     positions: Sequence[int]
     columns: dict[str, pa.Array]
@@ -142,7 +145,10 @@ class _Placed(NamedTuple):
 def _place(
     records: Sequence[Fetched], keys: Reading, values: Reading, schema: Schema, last_column_id: int
 ) -> _Placed:
+    """Find the columns for the keys and values that were read, and extend the schema for them."""
     for at, record in enumerate(records):
+        if isinstance(record.headers, KeptHeaders):
+            values.errors[at] = record.headers.reason
         if abs(record.timestamp) > layout.LAST_TIMESTAMP_MS:
             values.errors.setdefault(at, f"the timestamp {record.timestamp} does not fit a table")
     pieces = []
@@ -179,7 +185,9 @@ def _keep_bytes(
         reasons = layout.fill(layout.ERROR, list(errors.values()))
         pieces.append(_Piece(list(errors), {layout.RAW: raw, layout.ERROR: reasons}))
     others: Sequence[int] = range(len(records))
-    if typed or errors:
+    if any(len(piece.positions) == len(records) for piece in typed):
+        others = ()
+    elif typed or errors:
         others = sorted(set(others).difference(errors, *(piece.positions for piece in typed)))
     if others:
         contents = layout.fill(layout.VALUE, [records[at].value for at in others])
@@ -219,7 +227,7 @@ def _find_unequal(found: pa.ChunkedArray, expected: pa.ChunkedArray) -> list[int
 
 
 def _show(column: pa.ChunkedArray) -> list[str]:
-    """Unlike the values, their texts are equal for NaN, and exist after the year 9999."""
+    """Return the values as texts. NaN is not equal to itself, and `datetime` ends with 9999."""
     return list(map(repr, column.cast(_without_times(column.type)).to_pylist()))
 
 

@@ -1,8 +1,8 @@
 """Finds the columns for the fields of a schema, and adds or widens those that a table lacks.
 
 Columns are only appended, and a field takes the first one that fits. So a record has the same row
-in every later schema of its table. A column whose name does not tell which field it holds says so
-in its description, which is the only state.
+in every later schema of its table. If a column's name does not tell which field it holds, its
+description does. The table's schema is therefore the only state.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from quorate_broker.features.registry.schemas.shapes import Holds, Shape
 from quorate_broker.features.tables.columns import layout
 
 MAX_COLUMNS = 2_000
-"""The columns of a table, including the nested ones."""
+"""Nested columns count too. Each column takes memory in every row, even if it is null."""
 MAX_NAME_CHARACTERS = 200
 
 _OWN = frozenset(field.name for field in layout.BASE.fields)
@@ -64,7 +64,7 @@ class Placed(NamedTuple):
 def place(
     schema: Schema, last_column_id: int, shape: Shape, array: pa.Array, *, is_key: bool
 ) -> Placed:
-    """Name the columns of an array from `arrays`. Raises TooManyColumnsError."""
+    """Find the table's columns for an array that `arrays` has built. Raises TooManyColumnsError."""
     if is_key:
         wanted = [_Wanted(layout.KEY_FIELDS, _describe(shape, "key"), shape, array.type)]
         arrays = [array]
@@ -94,6 +94,8 @@ def list_key_columns(schema: Schema) -> list[str]:
 
 
 class _Wanted(NamedTuple):
+    """A field that needs a column. `origin` is the description that identifies that column."""
+
     name: str
     origin: str
     shape: Shape
@@ -105,25 +107,25 @@ def _list_fields(shape: Shape, arrow: pa.DataType) -> list[_Wanted]:
 
 
 def _want(shape: Shape, arrow: pa.DataType) -> _Wanted:
-    return _Wanted(shape.name, _describe(shape, _call_field(shape.name)), shape, arrow)
+    return _Wanted(shape.name, _describe(shape, _quote_field(shape.name)), shape, arrow)
 
 
-def _call_field(name: str) -> str:
+def _quote_field(name: str) -> str:
     return f"field {json.dumps(name)}"
 
 
 def _describe(shape: Shape, what: str) -> str:
-    """JSON and strings have the same type in a table, but must not share a column."""
+    """Return a column's origin. JSON and strings have one type, but must not share a column."""
     while shape.holds in (Holds.LIST, Holds.MAP):
         shape = shape.children[0]
     return f"JSON of the {what}" if shape.holds is Holds.JSON else f"The {what}"
 
 
 def _find_origin(field: NestedField) -> str:
-    """Another program may have given a column a description of its own."""
+    """Return which field a column holds. A description from another program is ignored."""
     if field.doc and _ORIGIN.fullmatch(field.doc):
         return field.doc
-    return f"The {_call_field(field.name)}"
+    return f"The {_quote_field(field.name)}"
 
 
 def _place_fields(
@@ -151,7 +153,7 @@ def _place_fields(
             free = _find_free_name(name, taken)
             taken.add(free.casefold())
             kind, renamed = _grow(shape, arrow, None, ids)
-            doc = None if origin == f"The {_call_field(free)}" else origin
+            doc = None if origin == f"The {_quote_field(free)}" else origin
             field = NestedField(next(ids), free, kind, required=False, doc=doc)
             fields.append(field)
         named.append(pa.field(field.name, renamed))
@@ -159,7 +161,7 @@ def _place_fields(
 
 
 def _find_free_name(name: str, taken: set[str]) -> str:
-    """Engines ignore the case of names, and take a dot for the step into a struct."""
+    """Return an unused name. Engines ignore case, and read a dot as a step into a struct."""
     name = _UNUSABLE.sub("_", name[:MAX_NAME_CHARACTERS])
     names = itertools.chain([name], (f"{name}_{number}" for number in itertools.count(2)))
     return next(free for free in names if free.casefold() not in taken)

@@ -32,7 +32,7 @@ KEY_FIELDS = "_key_fields"
 TOMBSTONE_COLUMNS = (VALUE, SCHEMA_ID, RAW)
 
 LAST_TIMESTAMP_MS = (1 << 63) // 1000 - 1
-"""Iceberg counts microseconds in 64 bits."""
+"""The latest time that fits a table, because Iceberg counts microseconds in 64 bits."""
 _NO_TIMESTAMP = -1
 
 
@@ -92,7 +92,7 @@ def find_tombstones(rows: pa.Table) -> pa.Array:
 
 
 def fill(name: str, values: Sequence[object]) -> pa.Array:
-    """Return one of the columns that every table has."""
+    """Return the values as an array with the type of the column `name` of `BASE`."""
     return pa.array(values, _ARROW_BASE.field(name).type)
 
 
@@ -122,7 +122,7 @@ def describe_records(records: Sequence[Fetched]) -> dict[str, pa.Array]:
 
 
 def _escape_names(headers: Headers) -> Headers:
-    r"""A byte that is not UTF-8 becomes an escape such as `\xff`."""
+    r"""Replace each byte of a name that is not UTF-8 with an escape, such as `\xff`."""
     return tuple(
         (name.encode(errors="surrogateescape").decode(errors="backslashreplace"), value)
         for name, value in headers

@@ -1,13 +1,16 @@
 """Reads the keys or the values of records with their schemas, into one array for each type.
 
-Avro and Protobuf are decoded in the schema worker, whose limits protect the writer. JSON is parsed
-here, because sending its values back would cost more than parsing it.
+`bulk_avro` and `bulk_json` read the usual records of a busy topic. All others are read one by one.
+Avro and Protobuf are then decoded in the schema worker, whose limits protect the writer. JSON is
+parsed here, because sending its values back would cost more than parsing it.
 """
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
+import re
 import uuid
 from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -31,7 +34,7 @@ from quorate_broker.features.registry.schemas.model import (
 )
 from quorate_broker.features.registry.schemas.parsed import RecordError
 from quorate_broker.features.registry.schemas.shapes import Cells, Shape
-from quorate_broker.features.tables.columns import arrays
+from quorate_broker.features.tables.columns import arrays, bulk_avro, bulk_json
 from quorate_broker.features.validation.subjects import MAX_PLAIN_VERSIONS
 from quorate_broker.shared.bounded_map import BoundedMap
 
@@ -45,6 +48,11 @@ _ABSENT = (
 )
 """Only these answers say that there is no such schema. After any other one, the writer waits."""
 _LAST_ID = (1 << 31) - 1
+"""The registry's ids are signed integers of 32 bits."""
+_JSON_VALUE = re.compile(rb'\s*+(?:[{["]|(?:-?[0-9][0-9.eE+-]*+|true|false)\s*+\Z)')
+_JSON_KEY = re.compile(rb'\s*+[{["]')
+"""Most keys that are numbers never get a schema, and `_key` has all that they say."""
+_BULK_DECODERS = {SchemaType.AVRO: bulk_avro.decode, SchemaType.JSON: bulk_json.decode}
 
 _Name = int | uuid.UUID
 _Payloads = dict[int, bytes]
@@ -64,11 +72,13 @@ class Group(NamedTuple):
 
 @dataclasses.dataclass
 class Reading:
-    """A record that is neither in a group nor an error has no schema, or is null."""
+    """What `PartReader` has found, by the records' positions. A key or a value that is in no group
+    and has no error is null, or has no schema."""
 
     groups: list[Group] = dataclasses.field(default_factory=list)
     errors: dict[int, str] = dataclasses.field(default_factory=dict)
-    has_unknown_ids: bool = False
+    lacks_schemas: bool = False
+    """Whether a schema that the registry has yet to get could give a record other columns."""
 
     def fail(self, positions: Sequence[int] | Mapping[int, object], reason: str) -> None:
         self.errors |= dict.fromkeys(positions, reason)
@@ -95,8 +105,11 @@ class PartReader:
         self._shapes: BoundedMap[tuple[Schema, str], Shape | str] = BoundedMap(CACHED_SCHEMAS)
 
     async def read(self, parts: Parts, plain_ids: Sequence[int | None] = ()) -> Reading:
-        """`plain_ids` gives each record's schema, for those that name none. Without it, they get a
-        version of their subject. Raises UnavailableError."""
+        """Decode each part with the schema that it names. Raises UnavailableError.
+
+        A part that names no schema is read with its entry in `plain_ids`. Without that list, it is
+        read with a version of its subject.
+        """
         payloads = framing.split_all(parts.data, parts.headers, is_key=parts.is_key)
         plain = payloads.pop(None, {})
         if plain_ids:
@@ -108,7 +121,7 @@ class PartReader:
         try:
             await self._read_named(named, parts.subject, reading)
             if plain:
-                await self._read_plain(plain, parts.subject, reading)
+                await self._read_plain(plain, parts, reading)
         except (RegistryError, WorkerUnavailableError) as error:
             problem = f"cannot read the schemas of the topic {parts.topic}: {error}"
             raise UnavailableError(problem) from None
@@ -117,8 +130,11 @@ class PartReader:
     async def _read_named(
         self, named: Mapping[_Name, _Payloads], subject: str, reading: Reading
     ) -> None:
-        """Binary data can seem to name a schema. In a topic without a subject, an unknown id is
-        therefore no error, and few are looked up. Real ids are low, and so come first."""
+        """Read the payloads that name a schema.
+
+        Binary data can seem to name one. In a topic without a subject, an unknown id is therefore
+        no error, and the look-ups end after `MAX_MISSES`. Real ids are low, so they come first.
+        """
         misses = 0
         has_subject = False
         for name in sorted(named, key=int):
@@ -131,22 +147,29 @@ class PartReader:
             if not misses:
                 has_subject = await self._find_version(subject, "latest") is not None
             misses += 1
-            reading.has_unknown_ids |= name != 0  # a small number in eight bytes begins like this
+            reading.lacks_schemas |= name != 0  # a small `long` seems to name the id 0
             if has_subject:
                 reading.fail(named[name], f"the registry has no schema {name}")
 
-    async def _read_plain(self, payloads: _Payloads, subject: str, reading: Reading) -> None:
-        """Plain JSON takes the newest version that it fits, as in a checked topic."""
+    async def _read_plain(self, payloads: _Payloads, parts: Parts, reading: Reading) -> None:
+        """Read plain JSON with the newest version that it fits, as a checked topic does."""
+        subject = parts.subject
         latest = await self._find_version(subject, "latest")
         if latest is None:
+            like_json = _JSON_KEY if parts.is_key else _JSON_VALUE
+            reading.lacks_schemas |= any(map(like_json.match, payloads.values()))
             return
         if latest.schema.type is not SchemaType.JSON:
             problem = f"it names no schema, but the subject {subject} has {latest.schema.type}"
             reading.fail(payloads, f"cannot decode the record: {problem}")
             return
+        payloads = await self._read_in_bulk(latest, payloads, reading)
         documents = _parse_json(payloads, latest, reading)
+        named_groups = len(reading.groups)
         await self._apply_json(latest, documents, reading)
         left = {at: documents[at] for at in reading.errors if at in documents}
+        has_rests = any(any(group.rests) for group in reading.groups[named_groups:])
+        reading.lacks_schemas |= has_rests or bool(left)
         if not left:
             return
         async with contextlib.aclosing(self._list_earlier(latest)) as versions:
@@ -183,23 +206,41 @@ class PartReader:
         return self._schemas.get((name, subject))
 
     async def _apply(self, found: Found, payloads: _Payloads, reading: Reading) -> None:
+        payloads = await self._read_in_bulk(found, payloads, reading)
         if found.schema.type is SchemaType.JSON:
             await self._apply_json(found, _parse_json(payloads, found, reading), reading)
             return
-        # Without this test, a schema that exceeds the worker's limits would do so for each record.
+        # Check the schema first, so that one beyond the worker's limits is not tried per record.
         if isinstance(refusal := await self._find_shape(found.schema, ""), str):
             reading.fail(payloads, _blame(found, refusal))
             return
-        by_name: dict[str, dict[int, Cells]] = {}
+        by_name: dict[str, dict[int, Cells]] = collections.defaultdict(dict)
         results = await self._read_cells(found.schema, list(payloads.values()))
         for at, result in zip(payloads, results, strict=True):
             if isinstance(result, Failure):
                 reading.errors[at] = _blame(found, result.message)
             else:
-                by_name.setdefault(result.name, {})[at] = result
+                by_name[result.name][at] = result
         for name, cells in by_name.items():
             shape = await self._find_shape(found.schema, name)
             _add_groups(_Kind(found, name, shape, arrays.from_cells), cells, reading)
+
+    async def _read_in_bulk(self, found: Found, payloads: _Payloads, reading: Reading) -> _Payloads:
+        """Return the payloads that are left."""
+        decode = _BULK_DECODERS.get(found.schema.type)
+        shape = await self._find_shape(found.schema, "")
+        if decode is None or isinstance(shape, str):
+            return payloads
+        if (bulk := decode(list(payloads.values()), shape)) is None:
+            return payloads
+        positions = list(payloads)
+        left = {positions[index]: payloads[positions[index]] for index in bulk.left}
+        if left:
+            positions = [at for at in positions if at not in left]
+        if positions:
+            rests = [None] * len(positions)
+            reading.groups.append(Group(found.id, shape.name, shape, positions, bulk.array, rests))
+        return left
 
     async def _apply_json(self, found: Found, documents: dict[int, Any], reading: Reading) -> None:
         if documents:
@@ -207,7 +248,7 @@ class PartReader:
             _add_groups(_Kind(found, "", shape, arrays.from_json), documents, reading)
 
     async def _read_cells(self, schema: Schema, payloads: list[bytes]) -> list[Cells | Failure]:
-        """Halve a batch that exceeds a limit of the worker, until only the cause fails."""
+        """Decode in the worker. A batch beyond its limits is halved until single records fail."""
         try:
             results = await self._engine.read_cells(schema, payloads)
         except InvalidSchemaError as error:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import collections
+import itertools
 import uuid
 from decimal import Decimal
 from typing import Any
+
+import msgspec
 
 from quorate_broker.features.registry.schemas import json_text, shapes, times
 from quorate_broker.features.registry.schemas.avro import decimals, logical_times, reader
 from quorate_broker.features.registry.schemas.avro.names import RECORDS, short_name, type_name
 from quorate_broker.features.registry.schemas.avro.reader import Input, Read, Reader, View
-from quorate_broker.features.registry.schemas.shapes import Holds, Shape
+from quorate_broker.features.registry.schemas.model import MAX_RECORD_BYTES
+from quorate_broker.features.registry.schemas.shapes import AvroEncoding, Holds, Shape
 from quorate_broker.features.registry.schemas.values import (
     MICROSECOND_NS,
     MILLISECOND_NS,
@@ -22,33 +26,64 @@ from quorate_broker.features.registry.schemas.values import (
 _PLAIN = {
     "null": Holds.JSON,
     "boolean": Holds.BOOLEAN,
-    "double": Holds.DOUBLE,
-    "string": Holds.STRING,
     "enum": Holds.STRING,
 }
 _TIMESTAMPS = {TimeKind.INSTANT: Holds.INSTANT, TimeKind.LOCAL: Holds.LOCAL}
 _SCALES = {MILLISECOND_NS: 3, MICROSECOND_NS: 6}
 _UUID_BYTES = 16
+_SYMBOL_CHARACTERS = 64 << 10
+"""A shape lists symbols up to this length. Each of a thousand fields can refer to a large enum."""
 
 _Column = tuple[Shape, Read]
 _Enclosing = tuple[object, ...]
 
 
 class CellReader:
+    """Its `root` is the function for `reader.read_whole`."""
+
     def __init__(self, root: Any) -> None:
         self._printer = Reader(root, View.PRINTED)
         self._typed = Reader(root, View.TYPED)
         self._room = shapes.Room()
+        self._characters_left = _SYMBOL_CHARACTERS
         if root.type == "bytes":
-            self.shape, self._root = self._binary(root, self._typed.root)
+            self.shape, self.root = self._binary(root, self._typed.root)
         else:
-            self.shape, self._root = self._compile(root, ())
-
-    def read(self, payload: bytes) -> Value:
-        """Raises RecordError."""
-        return reader.read_whole(self._root, payload)
+            self.shape, self.root = self._compile(root, ())
 
     def _compile(self, schema: Any, enclosing: _Enclosing) -> _Column:
+        shape, read = self._choose_column(schema, enclosing)
+        encoding = self._describe(schema, shape)
+        return shape if encoding is None else shape.encoded_as(encoding), read
+
+    def _describe(self, schema: Any, shape: Shape) -> AvroEncoding | None:
+        if shape.holds is Holds.JSON:
+            return None
+        if schema.type == "union":
+            numbers = itertools.count()
+            branches = tuple(
+                shapes.NULL_BRANCH if branch.type == "null" else next(numbers)
+                for branch in schema.schemas
+            )
+            inner = shape.avro if next(numbers) == 1 else AvroEncoding("union")
+            return inner and msgspec.structs.replace(inner, branches=branches)
+        if schema.type == "enum":
+            return self._describe_enum(schema.symbols)
+        if shape.holds is Holds.STRING and schema.type != "string":
+            return None
+        if schema.type == "fixed":
+            is_usable = 0 <= schema.size <= MAX_RECORD_BYTES
+            return AvroEncoding("fixed", int(schema.size)) if is_usable else None
+        return AvroEncoding(schema.type)
+
+    def _describe_enum(self, symbols: list[str]) -> AvroEncoding | None:
+        if self._characters_left < 0 or not all(map(str.isidentifier, symbols)):
+            return None
+        text = " ".join(symbols)
+        self._characters_left -= len(text)
+        return AvroEncoding("enum", symbols=text) if text and self._characters_left >= 0 else None
+
+    def _choose_column(self, schema: Any, enclosing: _Enclosing) -> _Column:
         if schema.type in _PLAIN:
             return Shape(_PLAIN[schema.type]), self._typed.compile(schema)
         match schema.type:
@@ -56,6 +91,10 @@ class CellReader:
                 return _integer(schema)
             case "float":
                 return Shape(Holds.FLOAT), Input.read_float
+            case "double":
+                return Shape(Holds.DOUBLE), Input.read_double
+            case "string":
+                return shapes.UTF8, Input.read_utf8
             case "bytes" | "fixed":
                 return self._binary(schema, self._typed.compile(schema))
         if column := self._nest(schema, enclosing):

@@ -31,6 +31,8 @@ _SHIFTS = tuple(range(7, 70, 7))
 _SHORT = tuple((byte >> 1) ^ -(byte & 1) for byte in range(0x80))
 _FLOAT = struct.Struct("<f")
 _DOUBLE = struct.Struct("<d")
+_HALVES = "surrogatepass"
+"""JavaScript's library writes half of an emoji as if it were a character."""
 _OBJECTS = ("map", *RECORDS)
 _UNMISTAKABLE = ("null", "boolean", "array", *_OBJECTS)
 """The JSON of these types is never that of a number or a string."""
@@ -63,11 +65,12 @@ class Input:
         """After an error, the names of the fields that were being read."""
 
     def take(self, size: int) -> bytes:
-        end = self.at + size
-        if size < 0 or end > len(self.data):
-            raise ValueError(f"expected {size} bytes, but it has {len(self.data) - self.at} left")
-        self.at = end
-        return self.data[end - size : end]
+        at = self.at
+        data = self.data[at : at + size]
+        if len(data) != size:
+            raise ValueError(f"expected {size} bytes, but it has {len(self.data) - at} left")
+        self.at = at + size
+        return data
 
     def read_long(self) -> int:
         data = self.data
@@ -94,17 +97,34 @@ class Input:
         number: float = _FLOAT.unpack(self.take(_FLOAT.size))[0]
         return number
 
+    def read_double(self) -> float:
+        number: float = _DOUBLE.unpack(self.take(_DOUBLE.size))[0]
+        return number
+
     def read_bytes(self) -> bytes:
         return self.take(self.read_long())
 
     def read_string(self) -> str:
-        """JavaScript's library writes half of an emoji as if it were a character."""
         size = self.read_long()
         data = self.data[self.at : self.at + size]
         if len(data) != size:
             self.take(size)  # explains it
         self.at += size
-        return data.decode("utf-8", "surrogatepass")
+        return data.decode("utf-8", _HALVES)
+
+    def read_utf8(self) -> bytes | str:
+        """Return a string's checked bytes, or what `read_string` makes of any others."""
+        size = self.read_long()
+        at = self.at
+        data = self.data[at : at + size]
+        if len(data) != size:
+            self.take(size)  # explains it
+        self.at = at + size
+        try:
+            data.decode()
+        except UnicodeDecodeError:
+            return data.decode("utf-8", _HALVES)
+        return data
 
     def choose(self, choices: list[Any]) -> Any:
         index = self.read_long()

@@ -22,7 +22,7 @@ from quorate_broker.features.registry.schemas.avro import (
     writer,
 )
 from quorate_broker.features.registry.schemas.avro.printer import Printer
-from quorate_broker.features.registry.schemas.avro.reader import Reader, View
+from quorate_broker.features.registry.schemas.avro.reader import Reader, View, read_whole
 from quorate_broker.features.registry.schemas.model import (
     Column,
     Decoded,
@@ -131,11 +131,11 @@ class AvroSchema:
         return writer.list_columns(self._root)
 
     def find_shape(self, message: str) -> Shape:
-        return self._cell_reader.shape
+        return self._cell_reader.shape.named(self._name)
 
     def read_cells(self, payload: bytes) -> Cells:
         try:
-            return Cells(self._name, self._cell_reader.read(payload))
+            return Cells(self._name, read_whole(self._cell_reader.root, payload))
         except RecordError as error:
             place = f", in the field {error.field}" if error.path else ""
             raise RecordError(f"{error}{place}") from None
