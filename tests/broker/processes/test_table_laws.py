@@ -10,12 +10,14 @@ import io
 import json
 import pathlib
 import shutil
+import zlib
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import botocore.session
 import confluent_kafka
 import httpx
+import msgspec
 import pyarrow.parquet as pq
 import pytest
 from pyiceberg.exceptions import NoSuchTableError
@@ -31,7 +33,8 @@ from quorate_testkit.waiting import eventually
 pytestmark = [pytest.mark.process, pytest.mark.full, pytest.mark.timeout(900)]
 
 SECRET = b"12 Example Street"
-COMPACTED = "--set cleanup.policy=compact --set max.compaction.lag.ms=20s --set table.enable=true"
+QUICK_TABLE = "--set max.compaction.lag.ms=20s --set table.enable=true"
+COMPACTED = f"--set cleanup.policy=compact {QUICK_TABLE}"
 
 
 class Lake:
@@ -96,11 +99,24 @@ class Lake:
 
     def has_secret(self) -> bool:
         return any(
-            SECRET in pq.ParquetFile(io.BytesIO(content)).read()["_value"].to_pylist()
+            SECRET.decode() in str(pq.ParquetFile(io.BytesIO(content)).read().to_pylist())
             if name.endswith(".parquet")
             else SECRET in content
             for name, content in self.read_files()
         )
+
+    def read_catalog(self) -> bytes:
+        """Returns all records of `_tables`, with the metadata that they hold in compressed form."""
+        settings = {"bootstrap.servers": self.cluster.bootstrap, "group.id": "test"}
+        contents = []
+        with confluent_kafka.Consumer(settings | {"enable.partition.eof": True}) as consumer:
+            consumer.assign([confluent_kafka.TopicPartition("_tables", 0, 0)])
+            while not (record := consumer.poll(programs.PATIENCE_S)).error():
+                contents += record.key(), record.value()
+                if packed := msgspec.msgpack.decode(record.value()).get("packed"):
+                    contents.append(zlib.decompress(packed))
+        assert record.error().code() == confluent_kafka.KafkaError._PARTITION_EOF
+        return b"".join(contents)
 
     def check(self, words: str) -> list[Any]:
         """Returns the states of the tables."""
@@ -136,7 +152,7 @@ def test_an_erased_value_leaves_the_table_and_only_then_is_it_clean(
     schema_id = typed_tools.register(lake.cluster, "people-key", {"schema": '"string"'})
     lake.quorate(f"topics create people {COMPACTED}")
     lake.produce("people", (framing.join(schema_id, b"\x08jane"), SECRET), (b"joe", b"first"))
-    assert lake.check("people jane") == ["unknown"]
+    assert lake.check("people jane") == ["unknown", "unknown"]
     with contextlib.ExitStack() as stack:
         if store == "bucket":
             server = stack.enter_context(s3_server.running(weed, lake.folder))
@@ -155,6 +171,41 @@ def test_an_erased_value_leaves_the_table_and_only_then_is_it_clean(
         lake.quorate("topics alter people --set table.enable=false")
         wait(lambda: not lake.quorate.json("tables list"), "the removal")
         assert list(lake.read_files()) == []
+
+
+def test_an_erasure_reaches_an_archive_and_the_catalog_never_has_a_value(lake: Lake) -> None:
+    """A backup has the bytes of `_tables`, and no erasure changes it."""
+
+    def count_rows() -> int:
+        with contextlib.suppress(NoSuchTableError):
+            return len(readers.read_with_pyiceberg(lake.catalog, "people"))
+        return 0
+
+    fields = {"street": {"type": "string"}, "age": {"type": "integer"}}
+    schema = {"schemaType": "JSON", "schema": json.dumps({"properties": fields})}
+    typed_tools.register(lake.cluster, "people-value", schema)
+    schema_id = typed_tools.register(lake.cluster, "people-key", {"schema": '"string"'})
+    archive = "--set cleanup.policy=compact,delete --set table.retention.ms=-1"
+    lake.quorate(f"topics create people {QUICK_TABLE} {archive}")
+    lake.produce(
+        "people",
+        (framing.join(schema_id, b"\x08jane"), b'{"street": "%b", "%b": 1}' % (SECRET, SECRET)),
+        (b"jane", b'{"age": "%b"}' % SECRET),
+        (b"joe", b'{"age": 1}'),
+    )
+    with lake.writer():
+        wait(lambda: count_rows() == 3, "the rows")
+        lake.quorate("topics trim people --partition 0 --to 3 --yes")
+        assert lake.has_secret()
+        assert lake.check("people jane") == ["found"]
+        lake.quorate("erase people jane --yes --wait")
+        assert not lake.has_secret()
+        lake.produce("people", (b"ann", b'{"age": 2}'))
+        wait(lambda: count_rows() == 2, "the next row")
+        assert lake.check("people jane") == ["clean"]
+    catalog = lake.read_catalog()
+    assert b'"street"' in catalog
+    assert not [text for text in (SECRET, b"jane") if text in catalog]
 
 
 def test_a_table_follows_a_trim_a_deletion_an_undelete_and_a_purge(lake: Lake) -> None:
@@ -177,6 +228,23 @@ def test_a_table_follows_a_trim_a_deletion_an_undelete_and_a_purge(lake: Lake) -
         wait(lambda: not lake.quorate.json("tables list"), "the removal")
         assert list(lake.read_files()) == []
         assert lake.check("sales joe --deleted") == ["clean"]
+
+
+def test_a_batch_that_takes_many_polls_becomes_rows_that_verify_accepts(lake: Lake) -> None:
+    values = [b"%04d" % number + bytes(20_000) for number in range(2_000)]
+    lake.quorate("topics create orders --set table.enable=true")
+    settings = {"bootstrap.servers": lake.cluster.bootstrap, "compression.type": "zstd"}
+    one_batch = {"linger.ms": 60_000, "batch.size": 1 << 26, "message.max.bytes": 1 << 26}
+    with confluent_kafka.Producer(settings | one_batch) as producer:
+        producer.list_topics("orders", programs.PATIENCE_S)
+        for value in values:
+            producer.produce("orders", value, partition=0)
+        assert producer.flush(programs.PATIENCE_S) == 0
+    lake.produce("orders", (b"joe", b"after"))
+    with lake.writer():
+        lake.expect("orders", [*values, b"after"])
+    code, report = programs.verify(lake.cluster, "orders")
+    assert code == 0, report
 
 
 def test_a_value_leaves_although_the_writer_never_saw_its_tombstone(lake: Lake) -> None:
@@ -234,6 +302,8 @@ def test_a_copy_of_the_volumes_waits_and_a_restored_cluster_builds_its_own_table
         restart()
         lake.catalog = readers.Catalog(programs.catalog_url(cluster))
         lake.quorate.save_profile("here", cluster)
+        lake.quorate("topics create other")
+        assert lake.check("other joe") == ["unknown"]
         with lake.writer():
             lake.expect("people", [SECRET])
             assert lake.check("people joe") == ["found"]

@@ -36,7 +36,7 @@ async def search(site: Site, topic: str = "t", client: Client = ADMIN) -> list[K
     assert job["result"] is not None, job["error"]
     places = job["result"]["places"]
     kinds = {"brokers", "dead_letters", "deleted_topics", "store"}
-    assert {place["kind"] for place in places} - {"outputs"} == kinds
+    assert {place["kind"] for place in places} - {"outputs", "tables"} == kinds
     return [place for place in places if place["state"] != "clean"]
 
 
@@ -139,6 +139,51 @@ async def test_the_objects_of_a_lost_cluster_and_of_no_backup_are_searched(site:
             f"tiered storage of cluster {lost}",
             f"tiered storage of cluster {own}",
         }
+        # No backup says whether the lost cluster has gone on to write tables.
+        assert [one["state"] for one in await search(site) if one["kind"] == "tables"] == [
+            "unknown"
+        ]
+
+
+@on_site
+async def test_tables_stay_unknown_after_the_restored_topics_are_gone(site: Site) -> None:
+    async with site.serving(1):
+        await site.create("gone")
+        await site.back_up("first")
+    async with site.serving(1, RESTORE):
+        context = site.broker.context
+        topic_id = str(context.image.topics["gone"].id)
+        await context.controller(commands.DeleteTopics(ids=(topic_id,)))
+        await context.controller(commands.PurgeTopics((topic_id,)))
+        await TieredTopic.create(site)
+        assert not context.image.deleted_topics
+        assert not any(one.restored_ms for one in context.image.topics.values())
+        [place] = [one for one in await search(site) if one["kind"] == "tables"]
+        assert place["state"] == "unknown"
+
+
+@on_site
+async def test_tables_are_unknown_after_the_restore_of_another_clusters_topic(site: Site) -> None:
+    async def list_tables() -> list[str]:
+        return [one["state"] for one in await search(site) if one["kind"] == "tables"]
+
+    async with site.serving(1):
+        await site.create("t")
+        await site.back_up("foreign")
+    async with site.serving(1):
+        await site.create("own")
+        await site.back_up("own")
+        await site.restore_topic("own", "again")
+        assert await list_tables() == []
+        await site.backups().topics.start("t", "t", "foreign", "")
+        assert await list_tables() == ["unknown"]
+        context = site.broker.context
+        topic_id = str(context.image.topics["t"].id)
+        await context.controller(commands.DeleteTopics(ids=(topic_id,)))
+        await context.controller(commands.PurgeTopics((topic_id,)))
+        await site.create("t")
+        assert not context.image.deleted_topics
+        assert await list_tables() == ["unknown"]
 
 
 @on_site

@@ -17,11 +17,12 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from quorate_broker.shared.config.store_location import StoreLocation
 from quorate_broker.shared.object_store.cloud import CloudStore
-from quorate_broker.shared.object_store.store import OldVersion, StoreError
+from quorate_broker.shared.object_store.store import NoVersionListError, OldVersion, StoreError
 from quorate_testkit.broker import s3_server
 
 DENIED = 403, "<Error><Code>AccessDenied</Code></Error>"
 OBJECTS = 200, "<ListBucketResult></ListBucketResult>"
+UNKNOWN_CALL = 501, "<Error><Code>NotImplemented</Code></Error>"
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -106,10 +107,13 @@ def test_only_an_s3_bucket_that_was_never_versioned_need_not_list_its_versions(s
         (DENIED, configured("<Status>Suspended</Status>"), "AccessDenied"),
         (DENIED, DENIED, "AccessDenied"),
         (OBJECTS, OBJECTS, "does not answer with old versions"),
+        (UNKNOWN_CALL, UNKNOWN_CALL, "NotImplemented"),
+        ((200, "<html></html>"), DENIED, "does not answer with old versions"),
     ):
         server.answer = lambda query, both=(versioning, versions): both["versions" in query]
-        with pytest.raises(StoreError, match=message):
+        with pytest.raises(StoreError, match=message) as raised:
             list_all(store)
+        assert (raised.type is NoVersionListError) == (versions in (OBJECTS, UNKNOWN_CALL))
     server.answer = lambda query: DENIED if "versions" in query else configured("")
     assert list_all(store) == []
 
@@ -141,8 +145,9 @@ def test_google_lists_noncurrent_and_soft_deleted_objects(server, tmp_path):
         ((200, "{}"), "does not answer"),
     ):
         server.answer = lambda _, response=response: response
-        with pytest.raises(StoreError, match=message):
+        with pytest.raises(StoreError, match=message) as raised:
             list_all(store)
+        assert (raised.type is NoVersionListError) == (message == "soft delete is off")
 
 
 def test_azure_lists_versions_snapshots_and_soft_deleted_blobs(server):

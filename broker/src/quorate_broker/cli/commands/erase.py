@@ -2,15 +2,19 @@
 
     follow the links -> read each topic -> confirm -> write tombstones -> start the compaction
 
-These steps need only the Kafka API. Read next: `key_finder`, and `key_check` for --check and
---wait.
+These steps need only the Kafka API. The rows that only an archive has need the Admin API and a
+writer of tables. Read next: `key_finder`, and `key_check` for --check and --wait.
 """
 
 from __future__ import annotations
 
 import contextlib
 from argparse import Namespace
+from collections.abc import Collection
 from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from quorate_broker.cli import key_requests, output
 from quorate_broker.cli.commands import key_check, topics
@@ -33,10 +37,11 @@ from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.interfaces.client.producer import Producer
 from quorate_broker.interfaces.client.tracker import find_topic
 from quorate_broker.shared.clock import SystemClock
-from quorate_broker.shared.config.definitions.topic_config import TABLE_ENABLE
+from quorate_broker.shared.config.definitions.topic_config import TABLE_ENABLE, TABLE_RETENTION
 from quorate_broker.shared.text import counted
 
 _NO_DEADLINE_MS = 2**63 - 1
+"""This is the default of max.compaction.lag.ms."""
 _UPGRADING = "The cluster does not record the copies of topics until its upgrade has finished."
 _UNSEARCHED = (
     "Backups, deleted topics and brokers that are down keep their values, and were not searched. "
@@ -50,20 +55,20 @@ _HIDDEN_COPIES = (
 
 @dataclass(slots=True)
 class _Target:
-    """A topic that is compacted or trimmed, and what the command does in it."""
+    """A target holds what the command does in a topic that is compacted or trimmed."""
 
     topic: str
     finds: Finds
     trimmed: list[int]
-    """The partitions whose files may have the keys in records that no client can read."""
+    """The files of these partitions may have the keys in records that no client can read."""
     min_lag_ms: int
     max_lag_ms: int
     deadline_ms: int | None = None
-    """The time that the brokers may take, once the command has made its changes."""
+    """The brokers may take this long, once the command has made its changes."""
 
     @property
     def partitions(self) -> list[int]:
-        """The partitions to compact."""
+        """The brokers must compact these partitions."""
         return sorted({*self.finds.ends, *self.trimmed})
 
     def describe(self) -> str:
@@ -75,13 +80,28 @@ class _Target:
         return f"{', '.join(sorted(self.finds.names))} from {self.describe()}"
 
 
+class _Archive(NamedTuple):
+    """The table of `topic` has rows with the keys `names`, whose records the topic has lost."""
+
+    topic: str
+    asked: KeySearchRequest
+    names: set[str]
+
+    def describe_keys(self) -> str:
+        return f"{', '.join(sorted(self.names))} from the table of topic {self.topic}"
+
+
 @dataclass(slots=True)
 class _Erasure:
     targets: list[_Target] = field(default_factory=list)
+    archives: list[_Archive] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
-    """Where values stay or may stay, and what to do about that."""
+    """Each problem says where values stay or may stay, and what to do about that."""
     is_upgrading: bool = False
+
+    def list_found(self) -> list[_Target | _Archive]:
+        return [*(target for target in self.targets if target.finds.values), *self.archives]
 
 
 def run(session: Session, chosen: Namespace) -> None:
@@ -91,8 +111,10 @@ def run(session: Session, chosen: Namespace) -> None:
         key_check.run(session, chosen, asked)
         return
     erasure = _plan(session, asked)
-    if found := [target.describe_keys() for target in erasure.targets if target.finds.values]:
+    if found := [one.describe_keys() for one in erasure.list_found()]:
         output.confirm(chosen, f"Erase {' and '.join(found)}?", erasure.problems)
+    for archive in erasure.archives:  # first, because the deadline counts from the next step
+        _erase_rows(session, archive, erasure)
     for target in erasure.targets:
         try:
             _carry_out(session.kafka, target, erasure)
@@ -122,8 +144,8 @@ def _plan(session: Session, searches: list[KeySearchRequest]) -> _Erasure:
     schemas = SchemaDecoding(session, is_required=False, with_values=True)
     with contextlib.closing(schemas):
         for asked in searches:
-            _read_topics(session.kafka, asked, schemas, erasure)
-    if not any(target.finds.values for target in erasure.targets):
+            _read_topics(session, asked, schemas, erasure)
+    if not erasure.list_found():
         erasure.notes.append(
             "No compacted topic has a value with this key, so nothing was written."
         )
@@ -131,18 +153,17 @@ def _plan(session: Session, searches: list[KeySearchRequest]) -> _Erasure:
 
 
 def _read_topics(
-    kafka: Kafka, asked: KeySearchRequest, schemas: SchemaDecoding, erasure: _Erasure
+    session: Session, asked: KeySearchRequest, schemas: SchemaDecoding, erasure: _Erasure
 ) -> None:
     """An error in a named topic ends the command, but one in a copy does not."""
+    kafka = session.kafka
     kinds = _follow_links(kafka, asked, erasure)
     finder = KeyFinder(kafka, WantedKeys(asked.keys, asked.typed_keys), schemas)
     for name, kind in kinds.items():
         origins = kinds.keys() if kind == "dead_letters" else None
         try:
             if name in asked.topics or _exists(kafka, name):
-                finds = finder.find(name, origins)
-                _refuse_mixed_keys(asked, name, finds)
-                _add_topic(kafka, name, finds, erasure)
+                _add_topic(session, asked, name, finder.find(name, origins), erasure)
         except CommandError as error:
             if name in asked.topics:
                 raise
@@ -151,12 +172,12 @@ def _read_topics(
         erasure.notes.append(f"These topics get copies of the records: {', '.join(copies)}.")
 
 
-def _refuse_mixed_keys(asked: KeySearchRequest, name: str, finds: Finds) -> None:
+def _refuse_mixed_keys(asked: KeySearchRequest, name: str, found: Collection[str]) -> None:
     """The number of a person's order may also be the number of another customer."""
     is_shared = len(asked.topics) > 1 and name in asked.topics and name not in asked.own_key_topics
-    if is_shared and len(finds.names) > 1:
+    if is_shared and len(found) > 1:
         raise CommandError(
-            f"topic {name} has the keys {' and '.join(sorted(finds.names))}, and one of them may "
+            f"topic {name} has the keys {' and '.join(sorted(found))}, and one of them may "
             f"be somebody else's: write the person's keys there as {name}=KEY. Nothing was changed"
         )
 
@@ -191,7 +212,10 @@ def _follow_links(kafka: Kafka, asked: KeySearchRequest, erasure: _Erasure) -> d
     return reach.kinds
 
 
-def _add_topic(kafka: Kafka, name: str, finds: Finds, erasure: _Erasure) -> None:
+def _add_topic(
+    session: Session, asked: KeySearchRequest, name: str, finds: Finds, erasure: _Erasure
+) -> None:
+    kafka = session.kafka
     if finds.undecodable:
         reason = f"no readable schema fits {finds.undecodable}"
         erasure.problems.append(wanted_keys.explain_undecodable(name, reason))
@@ -200,7 +224,16 @@ def _add_topic(kafka: Kafka, name: str, finds: Finds, erasure: _Erasure) -> None
     settings = _read_settings(kafka, name)
     starts = offsets.look_up(kafka, name, kafka.partitions(name), offsets.EARLIEST)
     trimmed = [index for index, start in starts.items() if start > 0]
-    _add_table(name, settings, finds, bool(trimmed), erasure)
+    in_archive = replace(asked, archives=(name,))
+    archived: set[str] = set()
+    if trimmed and _has_archive(settings):
+        places = _search_archive(session, in_archive, erasure)
+        archived = {key for place in places for key in place["key_names"]}
+    _refuse_mixed_keys(asked, name, finds.names | archived)
+    if archived:
+        erasure.archives.append(_Archive(name, in_archive, archived))
+    if finds.values:
+        _advise_on_table(name, settings, erasure)
     if "compact" in settings["cleanup.policy"]:
         lags_ms = int(settings["min.compaction.lag.ms"]), int(settings["max.compaction.lag.ms"])
         erasure.targets.append(_Target(name, finds, trimmed, *lags_ms))
@@ -212,19 +245,47 @@ def _add_topic(kafka: Kafka, name: str, finds: Finds, erasure: _Erasure) -> None
         erasure.targets.append(_Target(name, Finds(), trimmed, 0, _NO_DEADLINE_MS))
 
 
-def _add_table(
-    name: str, settings: dict[str, str], finds: Finds, is_trimmed: bool, erasure: _Erasure
-) -> None:
-    """No client can read what an archive keeps of the records that its topic has lost."""
-    if settings.get(TABLE_ENABLE, "").lower() != "true":
-        return
-    is_archive = policy.is_archive(int(settings.get("table.retention.ms", 0)))
-    needs_trim = bool(finds.values) and "compact" not in settings["cleanup.policy"]
-    if is_archive and (is_trimmed or needs_trim):
+def _has_table(settings: dict[str, str]) -> bool:
+    return settings.get(TABLE_ENABLE, "").lower() == "true"
+
+
+def _has_archive(settings: dict[str, str]) -> bool:
+    return _has_table(settings) and policy.is_archive(int(settings.get(TABLE_RETENTION, 0)))
+
+
+def _advise_on_table(name: str, settings: dict[str, str], erasure: _Erasure) -> None:
+    """Say how the values that the topic still has will leave its table."""
+    if _has_archive(settings) and "compact" not in settings["cleanup.policy"]:
         erasure.problems.append(policy.explain_archive(name))
-    elif finds.values:
+    elif _has_table(settings):
         erasure.notes.append(
             f"The table of topic {name} loses the values with its topic, while a writer runs."
+        )
+
+
+def _search_archive(session: Session, asked: KeySearchRequest, erasure: _Erasure) -> list[Json]:
+    """Return the places of the rows that only the table has. Any doubt becomes a problem."""
+    [name] = asked.archives
+    try:
+        places = key_check.search(session, asked)["places"]
+        doubts = [place["note"] for place in places if place["state"] == "unknown"]
+    except CommandError as error:
+        places = []
+        doubts = [f"Its search has failed: {error}."]
+    for doubt in doubts:
+        problem = f"The table of topic {name} is an archive, and may keep the key. {doubt}"
+        if problem not in erasure.problems:
+            erasure.problems.append(problem)
+    return [place for place in places if place["state"] == "found"]
+
+
+def _erase_rows(session: Session, archive: _Archive, erasure: _Erasure) -> None:
+    places = _search_archive(session, replace(archive.asked, erases=True), erasure)
+    if rows := sum(place["values"] + place["tombstones"] for place in places):
+        erasure.notes.append(
+            f"Removed {counted(rows, 'row')} from the table of topic {archive.topic}. A running "
+            "writer deletes their files within an hour. If another cluster mirrors the topic, run "
+            "this command there too, because it has its own table."
         )
 
 

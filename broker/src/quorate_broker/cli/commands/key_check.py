@@ -25,6 +25,7 @@ from quorate_broker.features.erasure.rules.matching import make_place, make_unkn
 from quorate_broker.features.erasure.shapes import (
     EARLIER_COPIES,
     MAX_TOPICS,
+    OTHER_TABLES,
     UNLISTED_VERSIONS,
     KeySearchRequest,
 )
@@ -33,9 +34,17 @@ from quorate_broker.shared.clock import SystemClock
 from quorate_broker.shared.text import counted
 
 FIRST_PAUSE_S = 2.0
+"""The compaction of a small topic takes only seconds."""
 LONGEST_PAUSE_S = 120.0
 """Each search reads the topics on all brokers, so the pauses of --wait double."""
-_OF_CHECKS = ("mirror", "no_mirrors", "skip_cluster", "no_old_versions", "no_earlier_copies")
+_OF_CHECKS = (
+    "mirror",
+    "no_mirrors",
+    "skip_cluster",
+    "no_old_versions",
+    "no_earlier_copies",
+    "no_other_tables",
+)
 _UNNAMED = (
     "A cluster cannot know all that mirror it. Name each such cluster with --mirror PROFILE, or "
     "add --no-mirrors if there is none."
@@ -46,7 +55,7 @@ class _Report(NamedTuple):
     topics: list[str]
     places: list[Json]
     statements: list[str]
-    """What was not searched, because the user has ruled it out."""
+    """These lines name what was not searched, because the user has ruled it out."""
 
 
 def check_options(chosen: Namespace) -> None:
@@ -103,7 +112,7 @@ def wait(
 
 
 def _is_compacted(place: Json, topics: Collection[str]) -> bool:
-    """Whether the place has values that a compaction of these topics removes."""
+    """Return whether the place has values that a compaction of these topics removes."""
     if place["kind"] == "tables" and "gone_by" not in place:  # such as an archive
         return False
     is_set_aside = place["kind"] == "deleted_topics" or f"{retired.FOLDER}/" in place["where"]
@@ -147,7 +156,7 @@ def _check_all(session: Session, chosen: Namespace, asked: Sequence[KeySearchReq
 
 
 def _check(session: Session, chosen: Namespace, asked: KeySearchRequest) -> _Report:
-    own = _search(session, asked)
+    own = search(session, asked)
     report = _Report(own["topics"], [], [])
     report.places.extend(_drop_stated(chosen, own["places"], report))
     if not chosen.deleted:
@@ -167,6 +176,8 @@ def _drop_stated(chosen: Namespace, places: list[Json], report: _Report) -> list
         stated[UNLISTED_VERSIONS] = "the object store keeps no old versions"
     if chosen.no_earlier_copies:
         stated[EARLIER_COPIES] = "no further topic got copies before the cluster recorded them"
+    if chosen.no_other_tables:
+        stated[OTHER_TABLES] = "only the tables that the cluster lists have files"
     for place in places:
         if place["where"] in stated:
             report.statements.append(f"You have stated that {stated[place['where']]}.")
@@ -182,7 +193,8 @@ def _describe_missing(topic: str) -> Json:
     return dict(make_unknown("brokers", f"topic {topic}", note))
 
 
-def _search(session: Session, asked: KeySearchRequest) -> Json:
+def search(session: Session, asked: KeySearchRequest) -> Json:
+    """Run one search on the cluster, and return its result. Raises CommandError."""
     body = msgspec.to_builtins(asked)
     try:
         return jobs.run(session.admin, "/v1/key_searches", body, "Searching for the key")
@@ -236,7 +248,7 @@ def _search_profile(chosen: Namespace, name: str, asked: KeySearchRequest) -> Js
     """The connection options of the command line are meant only for the first cluster."""
     options = vars(chosen) | dict.fromkeys(profile.Profile._fields) | {"profile": name}
     with contextlib.closing(Session(Namespace(**options))) as session:
-        return _search(session, asked)
+        return search(session, asked)
 
 
 def _as_mirror(name: str, places: list[Json]) -> list[Json]:

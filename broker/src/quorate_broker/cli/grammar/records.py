@@ -174,6 +174,11 @@ COMMANDS = {
             "",
             "State that no further topic got copies before the cluster began to record them.",
         ),
+        Option(
+            "--no-other-tables",
+            "",
+            "Without a writer of tables: state that only the listed tables have files.",
+        ),
         Option("--deleted", "", "With --check: state that the topics were deleted."),
         YES,
     ),

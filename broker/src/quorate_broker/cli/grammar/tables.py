@@ -2,7 +2,7 @@
 
 from quorate_broker.cli import values
 from quorate_broker.cli.grammar.store import STORE_ACCESS
-from quorate_broker.cli.grammar.table import Command, Option, repeated
+from quorate_broker.cli.grammar.table import YES, Command, Option, repeated
 
 _TOPIC = Option("topic", "TOPIC", "Name of the topic.", type=values.name)
 
@@ -18,6 +18,13 @@ COMMANDS = {
         "Show a table's state with its reason, and the table's location.",
         "orders",
         _TOPIC,
+    ),
+    "tables forget": Command(
+        "quorate_broker.cli.commands.tables:forget",
+        "Give up a table that is left over, without deleting its files.",
+        "orders",
+        _TOPIC,
+        YES,
     ),
     "tables verify": Command(
         "quorate_broker.cli.commands.table_check:verify",

@@ -40,6 +40,7 @@ class LinkKind(enum.StrEnum):
     UNDELETE = "undelete"
     MIRROR = "mirror"
     UNRECORDED = "unrecorded"
+    FOREIGN = "foreign"
 
 
 class Link(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -63,6 +64,12 @@ def mark_unrecorded(name: str) -> Link:
     """Return the link, without a target, of a topic whose records are older than links. They may be
     copies of any other topic. A topic needs it only if its own time of creation does not say so."""
     return Link(name, "", LinkKind.UNRECORDED)
+
+
+def mark_foreign(name: str) -> Link:
+    """Return the link, without a target, of a topic that was restored from another cluster's
+    backup. That cluster may have left tables, so the link outlasts the topic's purge."""
+    return Link(name, "", LinkKind.FOREIGN)
 
 
 def is_full(links: Mapping[str, Collection[Link]], source: str) -> bool:
@@ -115,7 +122,7 @@ def follow(links: Mapping[str, Collection[Link]], names: Iterable[str]) -> list[
     found = []
     for name in waiting:  # the list grows meanwhile
         for link in links.get(name, ()):
-            if link.kind == LinkKind.UNRECORDED:
+            if link.kind in (LinkKind.UNRECORDED, LinkKind.FOREIGN):
                 continue
             found.append(link)
             if not link.leaves_cluster and link.target not in seen:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
@@ -75,14 +76,19 @@ class ErasureFeature(Feature):
         self.require_serving()
         own_id = f"{job_id} of {client.principal}"
         if asked is not None:
-            authorizer = self.broker.resources.authorizer
-            for name in asked.list_topics():
-                if not authorizer.allows(client, Operation.READ, ResourceType.TOPIC, name):
-                    message = f"{client.principal} may not READ the topic {name}"
-                    raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, message)
+            self._require(client, Operation.READ, [*asked.list_topics(), *asked.archives])
+            if asked.erases:
+                self._require(client, Operation.WRITE, asked.archives)
             self._searches.start(own_id, asked, functools.partial(self._search, asked, client))
         job = await self._searches.wait(own_id)
         return {"state": job.state, "error": job.error, "result": job.result}
+
+    def _require(self, client: Client, operation: Operation, topics: Iterable[str]) -> None:
+        authorizer = self.broker.resources.authorizer
+        for name in topics:
+            if not authorizer.allows(client, operation, ResourceType.TOPIC, name):
+                message = f"{client.principal} may not {operation.name} the topic {name}"
+                raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, message)
 
     async def survey(self, job_id: str, asked: StoreSurveyRequest | None) -> StoreSurvey:
         self.require_serving()

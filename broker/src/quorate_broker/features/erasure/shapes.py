@@ -18,6 +18,8 @@ UNLISTED_VERSIONS = "old versions, if any"
 """The name of the place that is unknown because the store does not list its old versions."""
 EARLIER_COPIES = "earlier copies, if any"
 """The name of the place that is unknown because some topics are older than the cluster's links."""
+OTHER_TABLES = "other tables, if any"
+"""No writer has looked for the tables that the catalog lacks, so this place is unknown."""
 
 _TopicName = Annotated[str, msgspec.Meta(min_length=1, max_length=249)]
 PlaceKind = Literal[
@@ -46,7 +48,10 @@ class KeySearchRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     match text, numbers, and keys with a schema. `topic` and `key` add one more of each.
 
     `own_key_topics` are the topics whose keys were chosen for them alone, in this search or in
-    another one. A processor's output with other keys is unknown unless it is among them."""
+    another one. A processor's output with other keys is unknown unless it is among them.
+
+    `archives` limits the search to the rows that the tables of these topics have kept of trimmed or
+    expired records. With `erases`, a writer of tables also removes the rows that it finds."""
 
     topics: Annotated[tuple[_TopicName, ...], msgspec.Meta(max_length=MAX_TOPICS)] = ()
     keys: Annotated[tuple[bytes, ...], msgspec.Meta(max_length=MAX_KEYS)] = ()
@@ -55,10 +60,14 @@ class KeySearchRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     key: bytes | None = None
     skips_store: bool = False
     own_key_topics: Annotated[tuple[_TopicName, ...], msgspec.Meta(max_length=MAX_TOPICS)] = ()
+    archives: Annotated[tuple[_TopicName, ...], msgspec.Meta(max_length=MAX_TOPICS)] = ()
+    erases: bool = False
 
     def __post_init__(self) -> None:
         if not self.list_topics() or not (self.list_keys() or self.typed_keys):
             raise ValueError("a search needs at least one topic and one key")
+        if self.erases and not self.archives:
+            raise ValueError("a search erases only the rows of archives: name them in `archives`")
 
     def __repr__(self) -> str:
         return f"KeySearchRequest({self.list_topics()!r})"
@@ -74,13 +83,18 @@ class _Extent(TypedDict, total=False):
     end_offsets: dict[str, int]
     newest_ms: int
     gone_by: str
+    is_outdated: bool
+    key_names: list[str]
 
 
 class KeyPlace(_Extent):
     """One place, and the number of records with the keys that it holds. `topic` is empty for
     records whose topic is not known. `note` says why the place is `unknown`, or how the keys leave
     it. `gone_by` is the time by which they do, if one is known. For each partition, `end_offsets`
-    has the offset to which a trim must reach. `newest_ms` is the records' latest timestamp."""
+    has the offset to which a trim must reach. `newest_ms` is the records' latest timestamp.
+
+    A table's place `is_outdated` if only files that the table no longer uses have the keys. In a
+    search of archives, `key_names` are the requested keys that were found."""
 
     kind: PlaceKind
     where: str

@@ -7,5 +7,5 @@ pyarrow. The brokers keep each table's pointer and its writer's report in the to
                |                            |
                +-> `client` -> brokers <----+  (the read-only REST catalog in `catalog`)
 
-Elsewhere, the feature needs the topic settings `table.*`. Read next: `shapes`.
+The topic settings `table.*` are defined with all others, outside this package. Read next: `shapes`.
 """

@@ -11,6 +11,7 @@ from quorate_broker.features.tables.shapes import TableReport, WriterReport
 from quorate_broker.interfaces.net.peers.calls import Method
 
 TIMEOUT_MS = 5_000
+"""This is longer than the leader waits for a commit (`leader.COMMIT_TIMEOUT_MS`)."""
 
 
 class StoredPointer(msgspec.Struct, frozen=True):
@@ -27,6 +28,8 @@ class StoredReport(msgspec.Struct, frozen=True):
     report: TableReport
     due_ms: dict[int, int] = {}
     """The time by which the table must advance in each partition that has new records."""
+    tokens: tuple[str, ...] = ()
+    """The newest one comes first."""
 
 
 class StoredWriter(msgspec.Struct, frozen=True):
@@ -34,14 +37,19 @@ class StoredWriter(msgspec.Struct, frozen=True):
     heard_ms: int
 
 
+class StoredDrop(msgspec.Struct, frozen=True):
+    """A topic that has replaced another one has had a table before."""
+
+
 class Summary(msgspec.Struct, frozen=True):
-    """All that the ledger holds but the metadata, by topic id or by the writer's name."""
+    """The ledger without the tables' metadata. The keys are topic ids and the names of writers."""
 
     now_ms: int = 0
     """The leader's wall clock, with which the other times are compared."""
     pointers: dict[str, StoredPointer] = {}
     reports: dict[str, StoredReport] = {}
     writers: dict[str, StoredWriter] = {}
+    drops: dict[str, StoredDrop] = {}
 
 
 class Summarize(msgspec.Struct, frozen=True, tag="summarize"):
@@ -53,17 +61,21 @@ class Load(msgspec.Struct, frozen=True, tag="load"):
 
 
 class Move(msgspec.Struct, frozen=True, tag="move"):
-    """Moves a pointer that is at `expected`. Without `pointer`, the table is forgotten."""
+    """Asks to move a pointer that is at `expected`. If `pointer` is None, it is removed."""
 
     topic_id: str
     expected: str
     pointer: StoredPointer | None
+    drops: dict[str, StoredDrop | None] = {}
+    """These entries change together with a pointer that is removed. None deletes an entry."""
 
 
 class Note(msgspec.Struct, frozen=True, tag="note"):
+    """Asks to store a writer's report."""
+
     report: WriterReport
     enabled: dict[str, str]
-    """The names of the reported topics that want a table. No other topic gets a new entry."""
+    """The name of each reported topic that wants a table, by id. No other gets a new entry."""
 
 
 Request = Summarize | Load | Move | Note

@@ -21,6 +21,7 @@ from quorate_broker.features.tables.shapes import (
 from quorate_broker.interfaces.web.admin_client import AdminClient
 
 TIMEOUT_S = 30.0
+"""This is longer than a broker waits for an election and a commit, so that its answer arrives."""
 
 
 class BrokerError(Exception):
@@ -32,11 +33,10 @@ class _Refusal(msgspec.Struct):
 
 
 class TablesClient:
-    """Every method raises BrokerError. `find_nodes` is called for each request, so that the
-    credentials can change.
+    """Every method raises BrokerError. `find_nodes` is called for each request.
 
-    The client never repeats a request, but sends the next one to another broker. If it repeated a
-    swap that has succeeded, the answer could be a refusal, and the writer would delete its files.
+    The client never repeats a failed request, but sends the next one to another broker. If it
+    repeated a swap that has succeeded, the refusal would wrongly say that nothing has changed.
     """
 
     def __init__(self, find_nodes: Callable[[], Sequence[AdminClient]]) -> None:
@@ -56,7 +56,7 @@ class TablesClient:
         return _decode(answer, Swapped).is_swapped
 
     async def drop(self, topic_id: str, expected: str) -> bool:
-        """Forget a table with its report, if its pointer is at `expected`."""
+        """Make the brokers forget a table and its report, if its pointer is at `expected`."""
         path = f"{_path_of(topic_id)}?{urlencode({'expected': expected})}"
         return _decode(await self._send("DELETE", path), Swapped).is_swapped
 
@@ -91,4 +91,4 @@ def _decode[T](answer: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(answer, type=kind)
     except msgspec.DecodeError as error:
-        raise BrokerError(f"the answer is not that of a broker's Admin API: {error}") from error
+        raise BrokerError(f"the answer does not come from a broker's Admin API: {error}") from error

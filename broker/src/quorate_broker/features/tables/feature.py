@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from prometheus_client.core import Metric
     from starlette.applications import Starlette
 
+    from quorate_broker.core.metadata.membership.genesis import Genesis
     from quorate_broker.features.erasure.rules.scope import Scope
     from quorate_broker.features.erasure.shapes import KeyPlace, KeySearchRequest
     from quorate_broker.features.tables.catalog.key_searches import KeySearches
@@ -30,8 +31,10 @@ if TYPE_CHECKING:
     from quorate_broker.features.tables.rules.health import Tables
     from quorate_broker.interfaces.admin.http.openapi import Endpoint
     from quorate_broker.interfaces.web.authentication import SignIn
+    from quorate_broker.runtime.resources import BrokerResources
 
 WATCH_INTERVAL_S = 5.0
+"""How often a broker renews its findings and metrics, while the cluster has a table."""
 
 
 class TableFeature(Feature):
@@ -47,6 +50,11 @@ class TableFeature(Feature):
         self._searches: KeySearches | None = None
         self._latest: Tables | None = None
         self._findings: tuple[Finding, ...] = ()
+        self._is_restored = False
+        """The genesis still says so when all restored topics are gone."""
+
+    async def enter_cluster(self, resources: BrokerResources, genesis: Genesis) -> None:
+        self._is_restored = genesis.restore is not None
 
     def join(self, broker: JoinedBroker) -> None:
         super().join(broker)
@@ -95,7 +103,7 @@ class TableFeature(Feature):
         return await (await self.open_catalog()).describe()
 
     async def open_catalog(self) -> Catalog:
-        """Raises KafkaError unless the broker serves clients."""
+        """Return the catalog. Raises KafkaError unless the broker serves clients."""
         self.require_serving()
         return await self._load_catalog()
 
@@ -119,7 +127,8 @@ class TableFeature(Feature):
 
     async def search_keys(self, asked: KeySearchRequest, scope: Scope) -> list[KeyPlace]:
         """Return the tables' places in a search for a key. The metadata must be up to date."""
-        if not table_topics.is_used(self.broker.context.image):
+        may_have_files = self._is_restored or table_topics.may_have_files(self.broker.context.image)
+        if not (asked.archives or may_have_files):
             return []
         return await (await self._open_searches()).search(asked, scope)
 

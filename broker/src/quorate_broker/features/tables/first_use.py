@@ -10,10 +10,10 @@ import os
 from pathlib import Path
 
 VARIABLE = "TABLES_WANTED_FILE"
-"""The variable with the path of a file that a broker then creates. It is not a setting."""
+"""This environment variable names the file that `announce` creates. It is not a setting."""
 
 
 def announce() -> None:
     if path := os.environ.get(VARIABLE):
-        with contextlib.suppress(OSError):  # the finding about the missing writer remains
+        with contextlib.suppress(OSError):  # a finding then reports the missing writer
             Path(path).touch()

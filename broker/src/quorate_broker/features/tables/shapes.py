@@ -11,6 +11,8 @@ from typing import Annotated
 
 import msgspec
 
+from quorate_broker.core.metadata.mirrors import Predecessor
+
 CATALOG_PATH = "/iceberg"
 NAMESPACE = "topics"
 """The only namespace of the built-in catalog."""
@@ -19,17 +21,21 @@ REPORT_INTERVAL_S = 10
 SILENCE_MS = 45_000
 """A writer that has not reported for this long counts as missing."""
 STALL_MS = 15 * 60_000
-"""A table fails if a partition's commit is this late. By default, no transaction lasts longer."""
+"""A table is failing if the records of a partition wait this much longer than its commit interval.
+An open transaction also holds them back, but by default no transaction lasts longer than this."""
 MAX_PARTITIONS = 100_000
 MAX_METADATA_BYTES = 4 << 20
+"""The metadata of a table travels in one request, and is stored in one record of `_tables`."""
 MAX_MESSAGE_CHARACTERS = 1_000
 MAX_TABLES = 1_000
+"""The limit for a cluster. It bounds the ledger, which the leader of `_tables` keeps in memory."""
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
 Location = Annotated[str, msgspec.Meta(max_length=2_000)]
 Message = Annotated[str, msgspec.Meta(max_length=MAX_MESSAGE_CHARACTERS)]
 EndOffsets = Annotated[tuple[Count | None, ...], msgspec.Meta(max_length=MAX_PARTITIONS)]
 Name = Annotated[str, msgspec.Meta(max_length=255)]
+Tokens = Annotated[tuple[Name, ...], msgspec.Meta(max_length=2)]
 
 
 class TopicState(enum.StrEnum):
@@ -44,6 +50,7 @@ class TopicState(enum.StrEnum):
 
 
 LEFT_OVER = TopicState.DISABLED, TopicState.PURGED
+"""In these states, a writer must delete the table."""
 
 
 class TableSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,7 +64,7 @@ class TableSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WantedPartition(msgspec.Struct, frozen=True, kw_only=True):
-    """The offsets are None if the partition's leader has not told them."""
+    """The offsets are None if the partition's leader has not answered."""
 
     start_offset: int | None = None
     end_offset: int | None = None
@@ -73,13 +80,21 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     settings: TableSettings | None = None
     """None if the topic is purged."""
     partitions: tuple[WantedPartition, ...] = ()
-    """By index. It is empty unless the state is ENABLED."""
+    """The partitions in the order of their indexes. It is empty unless the state is ENABLED."""
     metadata_location: str = ""
-    """The pointer of the built-in catalog, if it has one."""
+    """The table's current metadata file. It is empty unless the built-in catalog has the table."""
     location: str = ""
     """The table's folder, as a writer has last reported it."""
     is_mirrored: bool = False
     """Whether the records come from another cluster."""
+    former_topic: str = ""
+    """The name that the topic had before it was last undeleted under another one."""
+    drill_starts: tuple[int, ...] = ()
+    """In a drill, the records of each partition from this offset on will be discarded."""
+    predecessors: tuple[Predecessor, ...] = ()
+    """An archive that has not begun takes its first rows from the first of these with a table."""
+    tokens: tuple[str, ...] = ()
+    """The cluster's writers have announced these for their last commits to an external catalog."""
 
 
 class WantedTables(msgspec.Struct, frozen=True, kw_only=True):
@@ -129,11 +144,13 @@ class TableReport(msgspec.Struct, frozen=True, kw_only=True):
 
 class WriterReport(msgspec.Struct, frozen=True, kw_only=True):
     writer: Name
-    """Identifies the process to a user, for example by its host."""
+    """The name by which a user finds the process, such as its host and its process id."""
     tables: Annotated[tuple[TableReport, ...], msgspec.Meta(max_length=MAX_TABLES)] = ()
     """The tables that this writer is responsible for."""
     end_offsets: Annotated[dict[Name, EndOffsets], msgspec.Meta(max_length=MAX_TABLES)] = {}
-    """The ends of their partitions, by topic id and index, or None where they are not known."""
+    """The end offset of each partition of these tables, by topic id. An unknown offset is None."""
+    tokens: Annotated[dict[Name, Tokens], msgspec.Meta(max_length=MAX_TABLES)] = {}
+    """The brokers add these to `Wanted.tokens` of the reported tables, by topic id."""
     commit_interval_ms: Count = 0
     error: Message = ""
     """What keeps the writer from writing any table, such as a store that refuses it."""

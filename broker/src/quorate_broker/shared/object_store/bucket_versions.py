@@ -34,6 +34,7 @@ from quorate_broker.shared.clock import SystemClock
 from quorate_broker.shared.config.store_location import StoreLocation
 from quorate_broker.shared.object_store import client_config, store
 from quorate_broker.shared.object_store.store import (
+    NoVersionListError,
     OldVersion,
     StoreError,
     StoreUnavailableError,
@@ -65,7 +66,7 @@ def _connect_once(location: StoreLocation, items: frozenset[tuple[str, str]]) ->
     if location.scheme == "s3":
         return _S3(location, config)
     if location.credentials_source == "workload-identity":
-        raise StoreError(f"Quorate can ask {location.url} for old versions only with a key")
+        raise NoVersionListError(f"Quorate can ask {location.url} for old versions only with a key")
     return _Google(location, config) if location.scheme == "gs" else _Azure(location, config)
 
 
@@ -101,8 +102,8 @@ class _Bucket:
         ]
         return VersionPage(tuple(one for one in found if store.is_key(one.key)), after)
 
-    def _unexpected(self) -> StoreError:
-        return _RefusedError(f"{self._location.url} does not answer with old versions", 200)
+    def _unexpected(self, body: bytes = b"") -> StoreError:
+        return _RefusedError(f"{self._location.url} does not answer with old versions", 200, body)
 
     def _send(self, method: str, url: str, headers: Mapping[str, str]) -> bytes:
         """An error omits the URL, which may contain a token."""
@@ -168,7 +169,7 @@ class _S3(_Bucket):
     def _expect(self, root: bytes) -> Any:
         def check(http_response: Any, **_: object) -> None:
             if http_response.status_code == 200 and root not in http_response.content:
-                raise self._unexpected()
+                raise self._unexpected(http_response.content)
 
         return check
 
@@ -195,9 +196,12 @@ class _S3(_Bucket):
                 page = self._client.list_object_versions(
                     Bucket=self._location.bucket, Prefix=self._prefix, **markers
                 )
-        except _RefusedError:
+        except _RefusedError as error:
             if not after and self._was_never_versioned():
                 return VersionPage(())
+            # A server without this call says so, or takes it for a listing of the objects.
+            if not after and (error.status == 501 or b"<ListBucketResult" in error.body):
+                raise NoVersionListError(str(error)) from None
             raise
         markers = {name: page.get(f"Next{name}") for name in ("KeyMarker", "VersionIdMarker")}
         markers = {name: value for name, value in markers.items() if value}
@@ -278,7 +282,7 @@ class _Google(_Bucket):
         except _RefusedError as error:
             if error.status == 400 and b"soft delete policy" in error.body.lower():
                 message = "soft delete is off, so Google does not list what it has kept before"
-                raise StoreError(message) from None
+                raise NoVersionListError(message) from None
             raise
         except msgspec.DecodeError:
             raise self._unexpected() from None

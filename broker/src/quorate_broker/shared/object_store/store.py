@@ -47,6 +47,10 @@ class StoreFullError(StoreUnavailableError):
     """The store has no space or quota for a write. It still serves reads and deletions."""
 
 
+class NoVersionListError(StoreError):
+    """The store cannot say what else it keeps of deleted objects, and no permission would help."""
+
+
 class ObjectNotFoundError(StoreError):
     """The store has no object with this key."""
 

@@ -195,11 +195,17 @@ def test_a_missing_or_failing_writer_is_a_finding_of_every_broker() -> None:
 
 def test_the_advice_for_a_cluster_without_a_writer_ends_the_finding() -> None:
     async def story(site: Site) -> None:
-        await report(site, {"topic_id": await enable(site), "location": "/tables/orders"})
+        topic_id = await enable(site)
+        await report(site, {"topic_id": topic_id, "location": "/tables/orders"})
+        await swap(site, topic_id, "", "/tables/orders/first")
+        forget = "tables", "forget", "orders", "--yes"
+        assert "is left over" in (await quorate(site, *forget)).err
         await site.configure("orders", table_enable="false")
         await until(lambda: list_findings(site))
         assert await describe(site, "state", "location") == ["no_writer", "/tables/orders"]
-        await site.delete("_tables")
+        assert "/tables/orders" in (await quorate(site, *forget)).out
+        with pytest.raises(KafkaError, match="POLICY_VIOLATION"):
+            await site.delete("_tables")
         await advance(6)
         assert await list_findings(site) == []
 

@@ -2,6 +2,7 @@
 
 import random
 from pathlib import Path
+from unittest import mock
 
 import msgspec
 import pyarrow as pa
@@ -142,6 +143,25 @@ async def test_the_list_of_manifests_stays_short(tmp_path: Path) -> None:
         await append(table, end)
     assert len(await table.manifests()) == 2
     assert scan(table) == list(range(end))
+
+
+async def test_remembered_manifests_give_what_those_in_the_store_do(tmp_path: Path) -> None:
+    table = await create_table(tmp_path)
+    for end in range(1, 4):
+        await append(table, end)
+    store = table.files.store
+    with mock.patch.object(store, "get", wraps=store.get) as get:
+        files = await table.data_files()
+        await table.commit(Change(removed=files[:1], is_rewrite=True))
+    get.assert_not_called()
+    (manifest,) = await table.manifests()
+    numbers = {one.snapshot_id: one.sequence_number for one in table.metadata.snapshots}
+    entries = await table.entries(manifest)
+    assert [entry.data_file for entry in entries] == files[1:]
+    assert [entry.sequence_number for entry in entries] == [2, 1]
+    for entry in entries:
+        assert entry.file_sequence_number == numbers[entry.snapshot_id] == entry.sequence_number
+    assert scan(table) == [0, 1]
 
 
 async def test_old_files_are_read_by_field_id_in_the_current_schema(tmp_path: Path) -> None:

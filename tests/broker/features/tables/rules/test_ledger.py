@@ -43,6 +43,16 @@ def test_writers_and_tables_are_limited_and_silent_writers_are_forgotten() -> No
     assert (list(summary.writers), len(summary.reports)) == (["w"], MAX_TABLES)
 
 
+def test_a_writer_announces_a_token_for_a_table_without_taking_it_over() -> None:
+    known = ledger.Ledger()
+    note(known, 0, "a")
+    report = WriterReport(writer="other", tokens={"a": ("token",), "unknown": ("token",)})
+    for record in known.decide_note(Note(report, {}), 1):
+        known.apply(record)
+    [stored] = known.summarize(1).reports.values()
+    assert (stored.writer, stored.heard_ms, stored.tokens) == ("w", 0, ("token",))
+
+
 def test_the_metadata_of_all_tables_is_limited() -> None:
     known = ledger.Ledger()
     large = StoredPointer("a", "1", bytes(ledger.MAX_PACKED_BYTES))

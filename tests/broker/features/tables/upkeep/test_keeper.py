@@ -15,7 +15,7 @@ from quorate_broker.features.tables.columns.layout import KEY, OFFSET, PARTITION
 from quorate_broker.features.tables.iceberg import parquet
 from quorate_broker.features.tables.iceberg.table import Change, CommitFailed, OpenTable
 from quorate_broker.features.tables.shapes import TopicState
-from quorate_broker.features.tables.upkeep import ownership, removal, rewriting, sweeping
+from quorate_broker.features.tables.upkeep import disabling, ownership, removal, rewriting, sweeping
 from quorate_broker.features.tables.upkeep.rules import history, merges
 from quorate_broker.shared.object_store.store import StoreError
 from quorate_testkit.broker.kept_table import MINUTE_MS, KeptTable
@@ -391,10 +391,26 @@ async def test_a_table_that_is_not_wanted_loses_all_files_and_versions(
     assert (list_names(kept), kept.store.old, kept.pointers.pointers) == ({"file.parquet"}, {}, {})
 
 
+async def test_the_wait_of_a_disabled_table_outlasts_its_writers_but_not_an_enabling(
+    kept: KeptTable,
+) -> None:
+    async def is_removed_after(minutes: int) -> bool:
+        kept.now_ms += minutes * MINUTE_MS
+        restarted = removal.Removal(kept.catalog, kept.files, kept.tools, "cluster")
+        return await restarted.run(kept.wanted)
+
+    await add(kept, (b"key", b"value"))
+    kept.state = TopicState.DISABLED
+    assert not await is_removed_after(0)
+    await disabling.call_off((await kept.open()).table)
+    assert [await is_removed_after(minutes) for minutes in (20, 14, 1)] == [False, False, True]
+
+
 async def test_an_interrupted_removal_ends_before_the_table_is_built_again(kept: KeptTable) -> None:
     await add(kept, (b"key", b"value"))
     kept.state = TopicState.DISABLED
     remover = removal.Removal(kept.catalog, kept.files, kept.tools, "cluster")
+    assert not await remover.run(kept.wanted)
     kept.now_ms += 15 * MINUTE_MS
     kept.store.refuses = lambda key: history.name_of(key).startswith("snap-")
     with pytest.raises(StoreError):

@@ -21,6 +21,7 @@ from quorate_broker.features.tables.writer.buffer import Budget, Buffer
 from quorate_broker.features.tables.writer.late_schemas import LateSchemas
 from quorate_broker.interfaces.client.reader import Fetched
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
+from quorate_testkit.broker.kept_table import DEFAULTS
 from quorate_testkit.broker.tables import NAME, create_table, read_rows
 
 LOCAL = Wanted(topic_id=NAME.topic_id, topic=NAME.topic, state=TopicState.ENABLED)
@@ -87,6 +88,56 @@ async def test_a_mirrored_record_waits_for_its_schema(
     await buffer.add([replace(record(0, 0), value=framing.join(1, framing.write_zigzag(7)))], 6)
     await table.commit(Change(added=await buffer.write(), schema=buffer.schema))
     assert [row.get("value") for row in await read_rows(table)] == [value]
+
+
+class LateSubject:
+    """Gets the subject's next version after it has been asked for the newest one twice."""
+
+    def __init__(self, fields: dict[str, str] | None) -> None:
+        self.fields = fields
+        self.asked = 0
+
+    async def answer(self, caller: Caller, call: Call) -> Reply:
+        self.asked += call.path[-1] == "latest"
+        fields = self.fields if self.asked <= 2 else {"amount": "integer"}
+        if fields is None or call.path[-1] != "latest":
+            return Reply.refusing(RegistryError(Code.SUBJECT_NOT_FOUND, "no"))
+        schema = json.dumps({"properties": {name: {"type": kind} for name, kind in fields.items()}})
+        found = {"subject": "orders-value", "version": 1, "id": self.asked, "schemaType": "JSON"}
+        return Reply(200, json.dumps(found | {"schema": schema}).encode())
+
+
+@pytest.mark.parametrize(
+    ("fields", "value", "asked", "amount"),
+    [
+        (None, b' {"amount": 3}', 3, 3),
+        ({"item": "string"}, b'{"amount": 3}', 3, 3),
+        ({"amount": "boolean"}, b'{"amount": 3}', 3, 3),
+        ({"amount": "integer"}, b'{"amount": 3}', 1, 3),
+        (None, b"2027-01-01 a line of text", 1, None),
+    ],
+)
+async def test_mirrored_plain_json_waits_for_a_version_that_has_its_fields(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fields, value, asked, amount
+) -> None:
+    monkeypatch.setattr(late_schemas, "RETRY_S", 0)
+    table = await create_table(tmp_path)
+    registry = LateSubject(fields)
+    columns = Converter(RegistryClient(registry, Caller()), InProcessEngine())
+    buffer = Buffer(table, columns, Budget(200_000), LateSchemas(lambda: MIRRORED, ManualClock()))
+    await buffer.add([replace(record(0, 0), value=value)], len(value))
+    await table.commit(Change(added=await buffer.write(), schema=buffer.schema))
+    (row,) = await read_rows(table)
+    assert (registry.asked, row.get("amount")) == (asked, amount)
+
+
+def test_the_wait_fits_into_a_short_deadline() -> None:
+    clock = ManualClock()
+    settings = replace(DEFAULTS, cleanup_policy="compact", max_compaction_lag_ms=60_000)
+    late = LateSchemas(lambda: replace(MIRRORED, settings=settings), clock)
+    assert late.may_arrive([record(0, 1)])
+    clock.now_ms += 5_000
+    assert not late.may_arrive([record(0, 1)])
 
 
 def test_one_wait_counts_for_all_records_that_the_log_had() -> None:

@@ -13,7 +13,7 @@ from quorate_broker.features.tables.columns.layout import OFFSET
 from quorate_broker.features.tables.iceberg.position import Position
 from quorate_broker.features.tables.writer import feed, problems
 from quorate_broker.features.tables.writer.buffer import Budget
-from quorate_broker.interfaces.client.reader import Fetched
+from quorate_broker.interfaces.client.reader import Fetched, measure
 from quorate_broker.shared.object_store.directory import DirectoryStore
 from quorate_broker.shared.object_store.store import StoreError
 from quorate_testkit.broker.kept_table import KeptTable
@@ -39,7 +39,7 @@ def kept(monkeypatch: pytest.MonkeyPatch) -> KeptTable:
         async def poll(self, _timeout_s: float, _limit_bytes: int) -> tuple[list[Fetched], int]:
             records = made.log[self.position.offsets.get(0, 0) :]
             self.position = msgspec.structs.replace(START, offsets=dict(enumerate(made.ends)))
-            return records, feed.BUSY_BYTES
+            return records, measure(records)
 
     monkeypatch.setattr(feed, "Source", Source)
     monkeypatch.setattr(problems, "FIRST_PAUSE_S", 0)

@@ -128,6 +128,19 @@ def test_only_committed_records_become_rows_also_in_a_new_partition(site: Site, 
     assert (code, verdict["compared"], verdict["differences"]) == (0, 5, {})
 
 
+@pytest.mark.full
+def test_a_record_with_millions_of_headers_is_an_error_row(site: Site, capsys) -> None:
+    site.create("headers", 1, "max.message.bytes=8000000")
+    settings = {"bootstrap.servers": site.cluster.bootstrap, "message.max.bytes": 8_000_000}
+    producer = confluent_kafka.Producer(settings)
+    producer.produce("headers", b"value", b"key", 0, headers=[("", None)] * 2_100_000)
+    assert producer.flush(PATIENCE_S) == 0
+    site.produce("headers", 1)
+    site.wait("headers", rows=3, error_rows=1, lag=0)
+    code, verdict = site.verify("headers", capsys)
+    assert (code, verdict["compared"], verdict["differences"]) == (0, 3, {})
+
+
 def test_a_table_reports_the_records_that_were_deleted_first_and_continues(
     site: Site, capsys
 ) -> None:
@@ -209,3 +222,15 @@ def test_a_table_follows_the_id_of_its_topic(site: Site, capsys) -> None:
     for topic, count in {"reused": 1, "restored": 5}.items():
         code, verdict = site.verify(topic, capsys)
         assert (code, verdict["compared"], verdict["differences"]) == (0, count, {})
+
+
+def test_verify_knows_until_where_a_topic_was_compacted(site: Site, capsys) -> None:
+    site.create("ended", 3, "cleanup.policy=compact", "min.compaction.lag.ms=1d")
+    site.produce("ended", 4)
+    site.wait("ended", rows=4, lag=0)
+    with site.suspended():
+        assert site.quorate("topics alter ended --set cleanup.policy=delete") == 0
+        site.produce("ended", 2)
+    site.wait("ended", rows=6, lag=0)
+    code, verdict = site.verify("ended", capsys)
+    assert (code, verdict["compared"], verdict["differences"]) == (0, 6, {})

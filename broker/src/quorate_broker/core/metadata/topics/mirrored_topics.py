@@ -24,6 +24,7 @@ from quorate_broker.core.metadata.mirrors import (
     is_local_setting,
 )
 from quorate_broker.core.metadata.security import acls
+from quorate_broker.core.metadata.topics import table_topics
 from quorate_broker.core.security.acls import Acl
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -160,7 +161,9 @@ def check_settings(topic: Topic, is_by_mirror: bool, config: Mapping[str, str]) 
         if is_by_mirror and not topic.mirror.drill_end:
             _require_copying(topic)
         for name in () if is_by_mirror else changed:
-            if topic.mirror.drill_end or name.startswith("remote."):
+            # The drill's end could not bring back the rows that a table has given up.
+            shapes_table = name == "cleanup.policy" and table_topics.has_table(topic)
+            if topic.mirror.drill_end or name.startswith(("remote.", "table.")) or shapes_table:
                 message = f"Topic '{topic.name}' is in a drill: change {name} after its end."
                 raise KafkaError(ErrorCode.POLICY_VIOLATION, message)
     elif is_by_mirror:

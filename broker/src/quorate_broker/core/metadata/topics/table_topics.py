@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from quorate_broker.core.metadata import erasures
 from quorate_broker.core.metadata.commands import NewTopic
 from quorate_broker.core.metadata.topics.topic_names import TABLES_TOPIC
 from quorate_broker.shared.config.definitions.topic_config import TABLE_ENABLE, TABLE_RETENTION
@@ -34,6 +35,16 @@ def is_used(image: Image) -> bool:
     return (ledger is not None and ledger.internal) or any(list_enabled(image))
 
 
+def may_have_files(image: Image) -> bool:
+    """Whether a table may have this cluster's records. A backup does not say which tables its
+    cluster has written afterwards, so that is always true of a restored cluster, and after the
+    restore of another cluster's topic. A topic that is older than links may be such a one."""
+    if is_used(image) or any(erasures.mark_foreign(key) in own for key, own in image.links.items()):
+        return True
+    topics = [*image.topics.values(), *(one.topic for one in image.deleted_topics.values())]
+    return any(one.restored_ms and not (one.source and one.created_ms) for one in topics)
+
+
 def check_settings(name: str, is_internal: bool, own: Mapping[str, str]) -> None:
     """Raises KafkaError if a topic may not have these settings."""
     if is_internal and own.get(TABLE_ENABLE) == "true":
@@ -56,11 +67,12 @@ def check_archive(topic: Topic, own: Mapping[str, str]) -> None:
         )
 
 
-def check_deletion(image: Image, topic: Topic) -> None:
-    """Raises KafkaError if the deletion would cut a table off from its files."""
-    if topic.internal and topic.name == TABLES_TOPIC and (user := next(list_enabled(image), None)):
+def check_deletion(topic: Topic) -> None:
+    """Raises KafkaError if the cluster would forget its tables, or that it has ever had any."""
+    if topic.internal and topic.name == TABLES_TOPIC:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION,
-            f"The topic {topic.name} cannot be deleted while a topic has a table, as {user.name} "
-            f"does. Unset {TABLE_ENABLE} first.",
+            f"The topic {topic.name} cannot be deleted, because a check of an erasure would then "
+            f"overlook the files of tables. To give up a table, unset {TABLE_ENABLE}. If no writer "
+            "deletes it, run `quorate tables forget`.",
         )

@@ -260,7 +260,7 @@ class Topics:
                 continue
             try:
                 _protect_from_deletion(topic)
-                table_topics.check_deletion(self._image, topic)
+                table_topics.check_deletion(topic)
                 mirrored_topics.check_deletion(self._image, topic)
             except KafkaError as error:
                 results.append(TopicResult(topic.name, error.code, error.message, topic_id))

@@ -42,7 +42,7 @@ from quorate_broker.shared.text import counted
 _ON_DISKS: tuple[PlaceKind, ...] = ("brokers", "dead_letters", "deleted_topics")
 
 SearchTables = Callable[[KeySearchRequest, Scope], Awaitable[list[KeyPlace]]]
-"""Returns the places of Iceberg tables, also a clean one. There are none without tables."""
+"""Returns the places of Iceberg tables, also a clean one. There are none if no table can exist."""
 
 
 class ClusterSearch:
@@ -70,7 +70,10 @@ class ClusterSearch:
         image = self._controller.image
         named = asked.list_topics()
         placed = list(image.topics.values())
-        linked = Scope(named, image, own_key_topics=asked.own_key_topics).links
+        scope = Scope(named, image, own_key_topics=asked.own_key_topics)
+        if asked.archives:
+            return _describe(image, asked, scope, await search_tables(asked, scope), may_read)
+        linked = scope.links
         request = self._random.randbytes(12).hex(), asked
         node_ids = sorted({member.node_id for member in image.members})
 
@@ -100,16 +103,7 @@ class ClusterSearch:
             is_clean = kind in read and not _is_in_doubt(kind, left)
             others = [place for place in left if place["kind"] == kind]
             places += others or ([read[kind]] if is_clean else [])
-        missing = [name for name in named if name not in image.topics]
-        return {
-            "cluster_id": image.cluster_id,
-            "has_topic": not missing,
-            "topics": list(filter(may_read, scope.list_linked())),
-            "missing_topics": missing,
-            "places": places,
-            "related_clusters": _find_related(image, scope.list_linked()),
-            "mirroring_clusters": sorted({one.target for one in scope.links if one.leaves_cluster}),
-        }
+        return _describe(image, asked, scope, places, may_read)
 
     def _advise(self, places: list[KeyPlace]) -> None:
         """Give a note to the places of the topics that exist, which have none yet."""
@@ -158,6 +152,25 @@ class ClusterSearch:
             note = f"{path} is an unfinished upload, and may have the key: delete it if it stays."
             places.append({**whole, "state": "unknown", "note": note})
         return places
+
+
+def _describe(
+    image: Image,
+    asked: KeySearchRequest,
+    scope: Scope,
+    places: list[KeyPlace],
+    may_read: Callable[[str], bool],
+) -> KeySearchResult:
+    missing = [name for name in asked.list_topics() if name not in image.topics]
+    return {
+        "cluster_id": image.cluster_id,
+        "has_topic": not missing,
+        "topics": list(filter(may_read, scope.list_linked())),
+        "missing_topics": missing,
+        "places": places,
+        "related_clusters": _find_related(image, scope.list_linked()),
+        "mirroring_clusters": sorted({one.target for one in scope.links if one.leaves_cluster}),
+    }
 
 
 def _is_in_doubt(kind: PlaceKind, left: Collection[KeyPlace]) -> bool:

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 
 class Entry:
-    """ASGI middleware. It must precede the port's authentication and authorization."""
+    """An ASGI middleware. It must precede the port's authentication and authorization, because the
+    catalog has its own."""
 
     def __init__(
         self, app: ASGIApp, open_catalog: Callable[[], Awaitable[Catalog]], sign_in: SignIn

@@ -23,7 +23,9 @@ from quorate_broker.shared.pacing import Pacer
 
 COMMIT_TIMEOUT_MS = 3_000
 _CHUNK_BYTES = 64 << 10
+"""The log is loaded in steps of this size, and other work runs between them."""
 _NO_LOAN_MS = 60_000
+"""After each request, the log is not lent to the native extension for this long."""
 
 Term = tuple[uuid.UUID, int]
 """The topic's id and the Raft term."""
@@ -41,7 +43,7 @@ class LedgerLeader:
         self._turn = asyncio.Lock()
 
     async def serve(self, request: calls.Request) -> object:
-        """Raises KafkaError."""
+        """Answer a request after its records are committed. Raises KafkaError."""
         partition, term = self._find()
         await partition.confirm_leadership()
         async with self._turn:
@@ -75,7 +77,10 @@ class LedgerLeader:
         self._loaded = loaded
 
     def _find(self, expected: Term | None = None) -> tuple[Partition, Term]:
-        """The native extension must not hold this log, or the log's end would be unknown."""
+        """Return the partition and its term. Raises KafkaError unless this broker leads it.
+
+        The log is taken back from the native extension, because its end would otherwise be unknown.
+        """
         topic = self._context.image.topics.get(TABLES_TOPIC)
         partition = self._context.partition(topic.id, 0) if topic else None
         if partition is not None and partition.is_leader:
@@ -113,7 +118,7 @@ async def _wait_for_commit(partition: Partition, offset: int) -> None:
     try:
         timeout_s = COMMIT_TIMEOUT_MS / 1000
         if not await changes.until(lambda: partition.state.high_watermark >= offset, timeout_s):
-            message = f"most replicas of {TABLES_TOPIC} are behind"
+            message = f"most replicas of {TABLES_TOPIC} are behind: see `quorate status`"
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message)
     finally:
         partition.remove_waiter(changes.notify)

@@ -17,18 +17,19 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 RETRY_S = 0.1
 PATIENCE_S = 5.0
+"""A request is repeated for this long, so that it outlasts an election."""
 
 
 @dataclass(eq=False)
 class LogClient:
-    """The methods raise KafkaError."""
+    """Every method raises KafkaError."""
 
     context: Context
     brokers: Calls
 
     @property
     def has_topic(self) -> bool:
-        """As far as this broker knows."""
+        """Whether `_tables` exists in this broker's metadata."""
         topic = self.context.image.topics.get(TABLES_TOPIC)
         if topic is not None and not topic.internal:
             raise KafkaError(
@@ -44,7 +45,7 @@ class LogClient:
         return await self.ask(calls.SUMMARIZE, calls.Summarize())
 
     async def create_topic(self) -> None:
-        """Return when the topic can be used."""
+        """Create `_tables` if it is missing, and then wait until its leader answers."""
         if self.has_topic:
             return
         if self.context.image.feature_level < records.TABLES:
@@ -57,7 +58,7 @@ class LogClient:
         await self.ask(calls.SUMMARIZE, calls.Summarize())
 
     async def ask[Q, R](self, method: Method[Q, R], request: Q) -> R:
-        """Repeat a request through an election."""
+        """Send a request, and repeat it after a retriable error, such as that of an election."""
 
         def check(error: KafkaError) -> None:
             if not error.code.retriable:

@@ -20,7 +20,8 @@ _GAUGES: dict[str, tuple[str, Callable[[TableStatus], float | None]]] = {
 
 
 def collect(found: Tables) -> Iterator[Metric]:
-    """A topic's name may also have the tables that its predecessors have left over."""
+    """A name can have several tables, because earlier topics of that name may have left theirs.
+    It is up only if all of them are well."""
     text = "0 if the table has no writer, is failing, or its state is not known"
     up = GaugeMetricFamily("quorate_table_up", text, labels=["topic"])
     unwell = {one.topic for one in found.tables if not one.state.is_well}

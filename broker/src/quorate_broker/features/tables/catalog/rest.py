@@ -31,6 +31,7 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 TOKEN_PATH = f"{CATALOG_PATH}/v1/oauth/tokens"
 MAX_FORM_BYTES = 16 << 10
 FORM_SECONDS = 10
+"""A request for a token is read before its client is authenticated, so both limits are low."""
 READ_ONLY = "the catalog is read-only: a table changes only through its topic"
 _ENDPOINTS = (
     "GET /v1/{prefix}/namespaces",
@@ -101,7 +102,8 @@ class _Gate:
 
 
 def _with_credentials(scope: Scope, form: dict[str, str]) -> Scope:
-    """The form has precedence, because clients send their expired token along with it."""
+    """Turn the form's credentials into Basic authentication. They replace the request's header,
+    because clients send their expired token along with the form."""
     if "client_secret" not in form:
         return scope
     login = base64.b64encode(f"{form.get('client_id', '')}:{form['client_secret']}".encode())
@@ -110,7 +112,7 @@ def _with_credentials(scope: Scope, form: dict[str, str]) -> Scope:
 
 
 def _refuse_token(status: int, message: str) -> Response:
-    """RFC 6749, section 5.2."""
+    """Return an error in the format of OAuth (RFC 6749, section 5.2)."""
     kind = "invalid_client" if status == 401 else "invalid_request"
     return JSONResponse({"error": kind, "error_description": message}, status)
 
@@ -174,7 +176,7 @@ class _Handlers:
         return Response(msgspec.json.encode(body), media_type=JSONResponse.media_type)
 
     async def issue_token(self, request: Request) -> Response:
-        """A cluster without users ignores credentials, so any token does there."""
+        """A cluster without users ignores credentials, so it gives out a constant token."""
         context = self._catalog.context
         identity = request.scope["state"]["identity"]
         token = ANONYMOUS.name

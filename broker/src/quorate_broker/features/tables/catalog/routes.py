@@ -30,7 +30,7 @@ _TABLE = "/v1/table_writers/tables/{topic_id}"
 
 
 class _Metadata(msgspec.Struct, rename="kebab"):
-    """The fields that the metadata of every Iceberg table has."""
+    """Two fields that the metadata of every Iceberg table has."""
 
     format_version: int
     location: str
@@ -40,7 +40,7 @@ def routes(
     open_catalog: Callable[[], Awaitable[Catalog]],
     open_searches: Callable[[], Awaitable[KeySearches]],
 ) -> list[Endpoint]:
-    """Both functions raise KafkaError while the broker is starting."""
+    """Return the routes. The two given functions raise KafkaError while the broker is starting."""
 
     async def list_tables(request: Request) -> Tables:
         return await (await open_catalog()).describe()

@@ -31,12 +31,14 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import paced
 
 CATCH_UP_S = 5.0
+"""How long a request waits for this broker's metadata to be as new as the cluster leader's."""
 LAG_TIMEOUT_S = 2.0
+"""After this time, the status is returned without the lag."""
 
 
 @dataclass(eq=False, kw_only=True)
 class Catalog:
-    """The methods raise KafkaError."""
+    """The tables as one broker sees them. All public methods but `describe` raise KafkaError."""
 
     context: Context
     log: LogClient
@@ -51,8 +53,11 @@ class Catalog:
     # -- writers
 
     async def list_tables(self, is_current: bool = False) -> list[Wanted]:
-        """A writer deletes what is left over, so such a table is never listed from old metadata.
-        With `is_current`, no table is."""
+        """Return the tables that are wanted or left over, without their partitions.
+
+        A writer deletes a table that is left over, so the broker brings its metadata up to date
+        before it lists one. With `is_current`, it does so in any case.
+        """
         context = self.context
         if is_current:
             await self._catch_up()
@@ -69,6 +74,7 @@ class Catalog:
         return shapes.WantedTables(cluster_id=self.context.image.cluster_id, tables=tuple(tables))
 
     async def add_offsets(self, tables: list[Wanted]) -> list[Wanted]:
+        """Return the tables with the start and the end offset of each partition."""
         queries = {
             table.topic_id: [
                 Query(table.topic_id, index, 0) for index in self._indexes(table.topic)
@@ -101,7 +107,7 @@ class Catalog:
         return Pointer(stored.metadata_location, zlib.decompress(stored.packed).decode())
 
     async def swap(self, client: Client, topic_id: str, asked: shapes.Swap) -> bool:
-        """A swap is sent once, because the refusal of a repetition would hide its success."""
+        """Move a pointer. The request is not repeated, because a refusal would hide its success."""
         topic, state = wanted.find_topic(self.context.image, topic_id)
         if topic is None or (not asked.expected and state is not TopicState.ENABLED):
             message = f"no topic with the id {topic_id} wants a table"
@@ -113,11 +119,14 @@ class Catalog:
         return await self.log.ask_once(calls.MOVE, calls.Move(topic_id, asked.expected, stored))
 
     async def drop(self, client: Client, topic_id: str, expected: str) -> bool:
-        table = next((one for one in await self.list_tables() if one.topic_id == topic_id), None)
+        summary = await self.log.summarize()  # first, so the metadata knows each of its topics
+        tables = await self.list_tables(is_current=True)
+        table = next((one for one in tables if one.topic_id == topic_id), None)
         if table is None or not self.log.has_topic:
             return not expected
         self._require_read(client, table.topic)
-        return await self.log.ask_once(calls.MOVE, calls.Move(topic_id, expected, None))
+        drops = wanted.plan_drops(self.context.image, summary, topic_id)
+        return await self.log.ask_once(calls.MOVE, calls.Move(topic_id, expected, None, drops))
 
     async def report(self, report: shapes.WriterReport) -> None:
         names = {str(one.id): one.name for one in table_topics.list_enabled(self.context.image)}
@@ -138,7 +147,7 @@ class Catalog:
         )
 
     async def load_by_name(self, client: Client, name: str) -> Pointer | None:
-        """A refusal does not tell whether the topic exists."""
+        """Check the ACL first, so that a refusal does not tell whether the topic exists."""
         self._require_read(client, name)
         topic = self.context.image.topics.get(name)
         if topic is None or not table_topics.has_table(topic) or not self.log.has_topic:
@@ -148,7 +157,7 @@ class Catalog:
     # -- the status
 
     async def describe(self, with_lag: bool = True, topic: str | None = None) -> health.Tables:
-        """Never raises. `topic` limits the tables."""
+        """Return the state of all tables, or of those of `topic`. An error makes it `unknown`."""
         summary = calls.Summary()
         problem = ""
         try:
@@ -165,6 +174,7 @@ class Catalog:
         return replace(found, tables=measured)
 
     def _list_new(self, tables: list[Wanted]) -> set[str]:
+        """Return the ids of the tables that are too new for this broker to expect a report."""
         now_ms = self.context.clock.monotonic_ms()
         self._enabled_ms = {
             one.topic_id: self._enabled_ms.get(one.topic_id, now_ms)
@@ -178,7 +188,7 @@ class Catalog:
     async def _measure(
         self, tables: list[health.TableStatus], summary: calls.Summary
     ) -> dict[str, int | None]:
-        """A table has the lag of a consumer group at its offsets, with or without a writer."""
+        """Return the lag of each table, which is that of a consumer group at its offsets."""
         readers = {}
         async for table in paced(tables):
             if (offsets := health.find_offsets(table, summary)) is not None:

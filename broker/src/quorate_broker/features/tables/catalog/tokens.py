@@ -1,9 +1,9 @@
 """Trades a user's password for a bearer token, as Iceberg's clients expect.
 
 DuckDB and Trino do not send Basic authentication, but ask the catalog for a token with OAuth's
-client credentials. A token is `PREFIX.EXPIRY.SIGNATURE.USER`. Its key is the user's stored
-credential, so every broker accepts it without any state, and a new password ends it. Only the
-catalog accepts these tokens.
+client credentials. A token is `PREFIX.EXPIRY.SIGNATURE.USER`. It is signed with the user's stored
+credential, so every broker can check it without any state, and a new password invalidates it. Only
+the catalog accepts these tokens.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def issue(name: str, verifier: Verifier, now_ms: int) -> str:
 
 
 def verify(token: str, credentials: Credentials, now_ms: int) -> Identity:
-    """Raises AuthenticationFailed."""
+    """Return the user to whom a token was issued. Raises AuthenticationFailed."""
     expiry, _, rest = token.removeprefix(PREFIX).partition(".")
     signature, _, quoted = rest.partition(".")
     name = unquote(quoted)

@@ -33,10 +33,10 @@ class BuiltInCatalog:
     async def create(
         self, name: TableName, location: str, schema: Schema, properties: Mapping[str, str]
     ) -> Stored:
-        layout = UNPARTITIONED_PARTITION_SPEC, UNSORTED_SORT_ORDER
-        return await self._swap(
-            name, "", new_table_metadata(schema, *layout, location, {**properties})
+        metadata = new_table_metadata(
+            schema, UNPARTITIONED_PARTITION_SPEC, UNSORTED_SORT_ORDER, location, dict(properties)
         )
+        return await self._swap(name, "", metadata)
 
     async def commit(
         self,
@@ -45,14 +45,14 @@ class BuiltInCatalog:
         requirements: tuple[TableRequirement, ...],
         updates: tuple[TableUpdate, ...],
     ) -> Stored:
-        """The pointer must still be that of `base`, which implies all requirements."""
+        """Commit only if the pointer is still that of `base`, which implies all `requirements`."""
         metadata = await asyncio.to_thread(
             update_table_metadata, base.metadata, updates, metadata_location=base.location
         )
         return await self._swap(name, base.location, metadata)
 
     async def set_visible(self, name: TableName, is_visible: bool) -> None:
-        """The brokers hide the table of a deleted topic themselves."""
+        """Do nothing, because the brokers hide the table of a deleted topic themselves."""
 
     async def drop(self, name: TableName, base: Stored) -> None:
         if not await self._client.drop(name.topic_id, base.location):

@@ -21,6 +21,8 @@ class TableName(NamedTuple):
 
     topic_id: str
     topic: str
+    former_topic: str = ""
+    """An external catalog still has this name if no writer has seen the topic while deleted."""
 
     def __str__(self) -> str:
         return self.topic
@@ -42,7 +44,7 @@ class Catalog(Protocol):
     async def create(
         self, name: TableName, location: str, schema: Schema, properties: Mapping[str, str]
     ) -> Stored:
-        """Raises CommitFailed if the table exists."""
+        """Create an empty table. Raises CommitFailed if the table exists."""
         ...
 
     async def commit(
@@ -52,7 +54,7 @@ class Catalog(Protocol):
         requirements: tuple[TableRequirement, ...],
         updates: tuple[TableUpdate, ...],
     ) -> Stored:
-        """Raises CommitFailed."""
+        """Apply the updates if the table meets the requirements. Raises CommitFailed."""
         ...
 
     async def set_visible(self, name: TableName, is_visible: bool) -> None:

@@ -1,4 +1,7 @@
-"""An external REST catalog, through pyiceberg's client. Its calls block, so they run in threads."""
+"""The writer reaches an external REST catalog through pyiceberg's client.
+
+That client blocks, so its calls run in threads. Read next: `upkeep.ownership`.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,9 @@ from quorate_broker.features.tables.iceberg.table import folder_of
 from quorate_broker.shared.object_store.detached_threads import DetachedThreads
 
 TIMEOUT_S = 30.0
+"""A catalog gets as long for an answer as the brokers do."""
 MAX_THREADS = 4
+"""One slow call does not hold up all tables, and many tables do not flood the catalog."""
 
 
 class _Client(RestCatalog):
@@ -48,12 +53,12 @@ class _Client(RestCatalog):
 
 
 class ExternalCatalog:
-    """Implements `catalogs.Catalog`. `properties` are those of pyiceberg's REST catalog."""
+    """This class implements `catalogs.Catalog`. `properties` go to pyiceberg's REST catalog."""
 
     def __init__(self, properties: Mapping[str, Any], namespace: str, cluster_id: str) -> None:
         self._cluster_id = cluster_id
         self._hidden: set[str] = set()
-        """The topic ids of the tables that were last found under their hidden names."""
+        """The tables of these topic ids were last found under their hidden names."""
         self._properties = properties
         self._namespace = tuple(namespace.split("."))
         self._client: _Client | None = None
@@ -117,11 +122,14 @@ class ExternalCatalog:
     def _find(self, client: _Client, name: TableName) -> Table | None:
         """A table of another topic or cluster does not count, even if it has the name."""
         folder = "/" + folder_of(self._cluster_id, name.topic_id)
-        for is_visible in (True, False):
+        hidden = self._identify(name, is_visible=False)
+        former = [(*self._namespace, name.former_topic)] if name.former_topic else []
+        for identifier in (self._identify(name, is_visible=True), hidden, *former):
             with contextlib.suppress(exceptions.NoSuchTableError):
-                table: Table = client.load_table(self._identify(name, is_visible))
+                table: Table = client.load_table(identifier)
                 if table.location().rstrip("/").endswith(folder):
-                    (self._hidden.discard if is_visible else self._hidden.add)(name.topic_id)
+                    note = self._hidden.add if identifier == hidden else self._hidden.discard
+                    note(name.topic_id)
                     return table
         return None
 

@@ -24,9 +24,10 @@ from quorate_broker.shared.object_store.store import (
 )
 
 _OTHER_SPELLINGS = ((re.compile(r"^(file:)?/+"), "file:///"), (re.compile(r"^s3[an]:"), "s3:"))
+REBUILD = "set table.enable=false until the table is gone, and enable it again"
 RESTORE_FILE = (
     "check that this is the right store, and put the file back. If it is lost, copy the rows that "
-    "only the table has; then set table.enable=false until the table is gone, and enable it again"
+    f"only the table has; then {REBUILD}"
 )
 
 
@@ -35,7 +36,7 @@ class TableError(Exception):
 
 
 def explain(error: BaseException) -> str:
-    """Return an error's text. A store's own advice is meant for the brokers' store of backups."""
+    """Return an error's text. The advice in a store's error is about backups, so replace it."""
     match error:
         case MissingDirectoryError():
             return f"the tables' directory {error.root} does not exist: mount it or put it back"
@@ -58,13 +59,15 @@ def to_url(location: StoreLocation) -> str:
 
 
 def from_url(url: str) -> StoreLocation:
-    """The reverse of `to_url`."""
+    """Return the store at a URL that `to_url` has made."""
     if found := re.fullmatch(r"abfss://([^@]+)@([^.]+)[^/]*(.*)", url):
         return StoreLocation(url=f"az://{found[1]}{found[3]}", account=found[2])
     return StoreLocation(url=url)
 
 
 class Files:
+    """The files in the store at `url`. A *location* is a file's URL, and a *key* its object."""
+
     def __init__(self, store: ObjectStore, url: str, source: random.Random) -> None:
         self._source = source
         self.store = store
@@ -78,7 +81,7 @@ class Files:
         return f"{self.url}/{key}"
 
     def key(self, location: str) -> str:
-        """Raises TableError for a location outside the store."""
+        """Return the key of a file's object. Raises TableError if the file is outside the store."""
         for spelling, usual in _OTHER_SPELLINGS:
             location = spelling.sub(usual, location)
         if not location.startswith(f"{self.url}/"):

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import io
 import mmap
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterable, AsyncIterator, Collection
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -24,14 +24,29 @@ from pyiceberg.typedef import Record
 from pyiceberg.types import PrimitiveType
 
 from quorate_broker.features.tables.columns import layout
-from quorate_broker.features.tables.iceberg.files import Files, TableError
+from quorate_broker.features.tables.iceberg.files import REBUILD, Files, TableError
 from quorate_broker.shared.pacing import Pacer
 
 BOUNDED = (layout.PARTITION, layout.OFFSET, layout.TIMESTAMP)
 ROW_GROUP_BYTES = 8 << 20
-"""The size of a row group before its compression."""
+"""The size of a row group before its compression. A reader or a writer holds one at a time."""
 TAIL_BYTES = 256 << 10
-"""The first read of a file. It covers most footers, and all of a small file."""
+"""A file's last bytes are read first. They hold most footers, or all of a small file."""
+
+
+async def gather(parts: AsyncIterable[pa.Table], step_bytes: int) -> AsyncIterator[pa.Table]:
+    """Joins small parts until they have `step_bytes`."""
+    held = []
+    size = 0
+    async for rows in parts:
+        held.append(rows)
+        size += rows.nbytes
+        if size >= step_bytes:
+            yield pa.concat_tables(held)
+            held = []
+            size = 0
+    if held:
+        yield pa.concat_tables(held)
 
 
 class FileWriter:
@@ -115,8 +130,7 @@ async def read(files: Files, key: str, size: int, schema: Schema | None) -> Asyn
             yield rows
     except pa.ArrowException, OSError:  # their messages can quote values
         raise TableError(
-            f"the data file {files.location(key)} is damaged: put it back, or set "
-            "table.enable=false until the table is gone, and enable it again"
+            f"the data file {files.location(key)} is damaged: put it back, or {REBUILD}"
         ) from None
 
 
@@ -155,6 +169,7 @@ def _choose_columns(stored: pa.Schema, schema: Schema | None) -> list[str] | Non
 
 
 def _find_range(group: pq.RowGroupMetaData, columns: list[str] | None) -> tuple[int, int]:
+    """Return the start and the end of the bytes that hold these columns of a row group."""
     chunks = map(group.column, range(group.num_columns))
     ranges = [
         (chunk.dictionary_page_offset or chunk.data_page_offset, chunk.total_compressed_size)

@@ -1,4 +1,4 @@
-"""How much of its topic a table holds. This module does no I/O.
+"""A position says how much of its topic a table holds. This module does no I/O.
 
 Each commit stores the position twice. The copy in the snapshot's summary stays right if another
 program rolls the table back. The table property stays if that program replaces and expires all of
@@ -6,6 +6,8 @@ the writer's snapshots. Read next: `table`.
 """
 
 from __future__ import annotations
+
+from collections.abc import Sequence
 
 import msgspec
 from pyiceberg.table.metadata import TableMetadata
@@ -20,20 +22,29 @@ class Position(msgspec.Struct, frozen=True, kw_only=True, rename="kebab"):
     cluster_id: str
     topic_id: str
     offsets: dict[int, int] = {}
-    """The next offset of each partition."""
+    """The writer continues each partition at this offset."""
     epochs: dict[int, int] = {}
-    """The leader epoch of the batch before each of these offsets, if the writer has read it."""
+    """The batch before each of these offsets has this leader epoch, if the writer has read it."""
     error_rows: int = 0
-    """The number of the table's rows that have an error."""
+    """This many of the table's rows have an error."""
     skipped_offsets: int = 0
-    """The number of offsets that were deleted from the log before the writer had read them."""
+    """The log has deleted this many offsets before the writer had read them."""
+    compacted: dict[int, int] = {}
+    """Before these offsets, the table has only the last value of each key. That stays true after
+    the topic's compaction has ended, although the log may still have the other records."""
+
+    def rewind(self, ends: Sequence[int]) -> Position:
+        """The result is the position of a table that has only the rows before these offsets."""
+        offsets = dict(enumerate(ends))
+        compacted = {at: min(end, self.compacted.get(at, 0)) for at, end in offsets.items()}
+        return msgspec.structs.replace(self, offsets=offsets, epochs={}, compacted=compacted)
 
     def encode(self) -> dict[str, str]:
         return {PROPERTY: msgspec.json.encode(self).decode()}
 
 
 def find_position(metadata: TableMetadata) -> Position:
-    """Raises TableError if the table has no valid position."""
+    """A table without a valid position raises TableError."""
     snapshots = ancestors_of(metadata.current_snapshot(), metadata)
     summaries = (snapshot.summary[PROPERTY] for snapshot in snapshots if snapshot.summary)
     text = next(filter(None, summaries), metadata.properties.get(PROPERTY, ""))

@@ -33,7 +33,10 @@ from quorate_broker.features.tables.iceberg.files import Files, MemoryFiles, Tab
 from quorate_broker.features.tables.iceberg.position import Position
 
 SMALL_MANIFEST_FILES = 200
+"""A manifest with this many files is no longer merged, which bounds the work of a merge."""
 MAX_SMALL_MANIFESTS = 16
+"""Each commit adds a manifest that every query must read. A commit that finds this many small ones
+merges them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +67,7 @@ class Change:
 
 
 def make[T: IcebergBaseModel](kind: type[T], **fields: object) -> T:
-    """Call a model with the names of its fields. Type checkers know only those with hyphens."""
+    """Build a model of pyiceberg. Type checkers know only its fields' aliases, with hyphens."""
     return kind.model_validate(fields)
 
 
@@ -83,42 +86,77 @@ async def read_entries(
     return await asyncio.to_thread(manifest.fetch_manifest_entry, memory, discard_deleted)
 
 
+@dataclass(frozen=True, slots=True)
+class Manifests:
+    """This class reads manifests, except those that it knows from the commits that wrote them.
+
+    It knows the last snapshot's list, and that list's small manifests that only add files. None of
+    these files ever changes, and both are known by their locations.
+    """
+
+    files: Files
+    lists: Mapping[str, Sequence[ManifestFile]] = field(default_factory=dict)
+    entries: Mapping[str, Sequence[ManifestEntry]] = field(default_factory=dict)
+
+    async def read_list(self, snapshot: Snapshot | None) -> Sequence[ManifestFile]:
+        known = self.lists.get(snapshot.manifest_list) if snapshot else None
+        return known or await read_manifests(self.files, snapshot)
+
+    async def read_entries(self, manifest: ManifestFile) -> Sequence[ManifestEntry]:
+        return self.entries.get(manifest.manifest_path) or await read_entries(self.files, manifest)
+
+
 async def write_snapshot(
-    files: Files, metadata: TableMetadata, change: Change, position: Position
-) -> Snapshot:
-    """Write the files of the snapshot that follows the current one."""
-    kept, rewritten = await _split_manifests(files, metadata, change)
+    known: Manifests, metadata: TableMetadata, change: Change, position: Position
+) -> tuple[Snapshot, Manifests]:
+    """Write the files of the snapshot that follows the current one, and return what they hold."""
+    kept, rewritten = await _split_manifests(known, metadata, change)
     memory = MemoryFiles()
     draft = _Draft(metadata, change, memory)
-    snapshot = await asyncio.to_thread(draft.build, kept, rewritten, position)
+    snapshot, listed = await asyncio.to_thread(draft.build, kept, rewritten, position)
     for location, content in memory.contents.items():
-        await files.write(location, content)
-    return snapshot
+        await known.files.write(location, content)
+    paths = known.entries.keys() & {manifest.manifest_path for manifest in kept}
+    entries = {path: known.entries[path] for path in paths}
+    if change.added and not rewritten and _is_small(listed[0]):
+        entries[listed[0].manifest_path] = [_add(file, snapshot) for file in change.added]
+    return snapshot, Manifests(known.files, {snapshot.manifest_list: listed}, entries)
+
+
+def _add(data_file: DataFile, snapshot: Snapshot) -> ManifestEntry:
+    """Return the entry that a reader finds for a file that the snapshot has added."""
+    return ManifestEntry.from_args(
+        status=ManifestEntryStatus.ADDED,
+        snapshot_id=snapshot.snapshot_id,
+        sequence_number=snapshot.sequence_number,
+        file_sequence_number=snapshot.sequence_number,
+        data_file=data_file,
+    )
 
 
 async def _split_manifests(
-    files: Files, metadata: TableMetadata, change: Change
+    known: Manifests, metadata: TableMetadata, change: Change
 ) -> tuple[list[ManifestFile], list[ManifestEntry]]:
     """Return the manifests that stay, and the entries of the others."""
-    listed = await read_manifests(files, metadata.current_snapshot())
+    listed = await known.read_list(metadata.current_snapshot())
     live = [one for one in listed if one.has_added_files() or one.has_existing_files()]
     merges = change.is_rewrite or sum(map(_is_small, live)) >= MAX_SMALL_MANIFESTS
     missing = set(change.removed)
     kept = []
-    rewritten = []
+    rewritten: list[ManifestEntry] = []
     for manifest in live:
         is_merged = merges and _is_small(manifest)
-        entries = []
+        entries: Sequence[ManifestEntry] = ()
         if manifest.content == ManifestContent.DATA and (is_merged or missing):
-            entries = await read_entries(files, manifest)
+            entries = await known.read_entries(manifest)
         found = missing.intersection(entry.data_file for entry in entries)
         missing -= found
         if is_merged or found:
             rewritten += entries
         else:
             kept.append(manifest)
-    for data_file in missing:
-        raise TableError(f"cannot remove {data_file.file_path}, which is not in the table")
+    if missing:
+        raise TableError(f"cannot remove {missing.pop().file_path}, which is not in the table")
     return kept, rewritten
 
 
@@ -128,9 +166,9 @@ def _is_small(manifest: ManifestFile) -> bool:
 
 
 def _drop_bounds(entry: ManifestEntry) -> ManifestEntry:
-    """The bounds that another program has written may be values that a rewrite has just erased."""
+    """Remove the bounds of a deleted file. Those of another program may be erased values."""
     file = entry.data_file
-    entry.data_file = DataFile.from_args(
+    bare = DataFile.from_args(
         content=file.content,
         file_path=file.file_path,
         file_format=file.file_format,
@@ -138,7 +176,13 @@ def _drop_bounds(entry: ManifestEntry) -> ManifestEntry:
         record_count=file.record_count,
         file_size_in_bytes=file.file_size_in_bytes,
     )
-    return entry
+    return ManifestEntry.from_args(
+        status=entry.status,
+        snapshot_id=entry.snapshot_id,
+        sequence_number=entry.sequence_number,
+        file_sequence_number=entry.file_sequence_number,
+        data_file=bare,
+    )
 
 
 class _Draft:
@@ -153,7 +197,8 @@ class _Draft:
 
     def build(
         self, kept: list[ManifestFile], rewritten: list[ManifestEntry], position: Position
-    ) -> Snapshot:
+    ) -> tuple[Snapshot, list[ManifestFile]]:
+        """Return the snapshot and its manifests, of which a new one is the first."""
         metadata = self._metadata
         parent = metadata.current_snapshot()
         parent_id = parent.snapshot_id if parent else None
@@ -161,8 +206,9 @@ class _Draft:
         new = [self._write_manifest(rewritten)] if rewritten or self._change.added else []
         output = self._memory.new_output(f"{metadata.location}/metadata/snap-{self._id}.avro")
         with manifests.write_manifest_list(2, output, self._id, parent_id, number, "deflate") as to:
-            to.add_manifests(new + kept)
-        return make(
+            listed = [to.prepare_manifest(manifest) for manifest in new + kept]
+            to.add_manifests(listed)
+        snapshot = make(
             Snapshot,
             snapshot_id=self._id,
             parent_snapshot_id=parent_id,
@@ -171,6 +217,7 @@ class _Draft:
             summary=self._summarize(parent, position),
             schema_id=self._schema.schema_id,
         )
+        return snapshot, listed
 
     def _write_manifest(self, rewritten: list[ManifestEntry]) -> ManifestFile:
         removed = set(self._change.removed)

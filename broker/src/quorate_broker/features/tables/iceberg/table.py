@@ -35,13 +35,13 @@ __all__ = [
 ]
 
 FILE_PREFIX = "quorate-"
-"""Tells the writer's data files from those of other programs."""
+"""The writer's data files begin with this, so that a sweep knows them from another program's."""
 FILE_BYTES = 64 << 20
-"""The size up to which a data file grows."""
+"""A data file is built in memory, so the writer commits it when it has this size."""
 PROPERTIES = {
     "format-version": "2",
     "write.metadata.previous-versions-max": "1",
-    # Other programs that rewrite the table follow these.
+    # These make other programs write their files as the writer does, without bounds for values.
     "write.metadata.metrics.default": "counts",
     **{f"write.metadata.metrics.column.{name}": "full" for name in parquet.BOUNDED},
     "write.target-file-size-bytes": str(FILE_BYTES),
@@ -57,6 +57,7 @@ class TableVersion:
         self.name = name
         self.prefix = files.key(stored.metadata.location).rstrip("/") + "/"
         """The keys of the table's objects begin with it."""
+        self._known = snapshots.Manifests(files)
         self._adopt(stored)
 
     def _adopt(self, stored: Stored) -> None:
@@ -66,7 +67,7 @@ class TableVersion:
         self.metadata_location = stored.location
 
     async def manifests(self, snapshot: Snapshot | None = None) -> list[ManifestFile]:
-        """Return the manifests of a snapshot, by default of the current one."""
+        """Read the manifests of a snapshot from the store, by default of the current one."""
         snapshot = snapshot or self.metadata.current_snapshot()
         return await snapshots.read_manifests(self.files, snapshot)
 
@@ -76,10 +77,10 @@ class TableVersion:
         return await snapshots.read_entries(self.files, manifest, discard_deleted)
 
     async def data_files(self, snapshot: Snapshot | None = None) -> list[DataFile]:
-        """Raises TableError if the rows of these files are not the rows of the table."""
+        """Return a snapshot's data files. Raises TableError if it also has delete files."""
         found = []
-        for manifest in await self.manifests(snapshot):
-            entries = await self.entries(manifest)
+        for manifest in await self._known.read_list(snapshot or self.metadata.current_snapshot()):
+            entries = await self._known.read_entries(manifest)
             if entries and manifest.content != ManifestContent.DATA:
                 raise TableError(
                     f"another program has added delete files to table {self.name}: let it rewrite "
@@ -103,7 +104,7 @@ class TableVersion:
 
 
 class OpenTable(TableVersion):
-    """Moves on to the next version with each of its commits."""
+    """A table that can be changed. After each of its commits, it shows the new version."""
 
     def __init__(self, catalog: Catalog, files: Files, name: TableName, stored: Stored) -> None:
         super().__init__(files, name, stored)
@@ -136,7 +137,7 @@ class OpenTable(TableVersion):
         if isinstance(rows, pa.Table):
             writer.add(rows)
         else:
-            async for group in _in_row_groups(rows):
+            async for group in parquet.gather(rows, parquet.ROW_GROUP_BYTES):
                 writer.add(group)
         return await self.finish(writer)
 
@@ -156,7 +157,8 @@ class OpenTable(TableVersion):
         position = self._count_errors(change)
         snapshot = None
         if change.has_snapshot:
-            snapshot = await snapshots.write_snapshot(self.files, metadata, change, position)
+            written = await snapshots.write_snapshot(self._known, metadata, change, position)
+            snapshot, self._known = written
         requirements = (
             update.AssertTableUUID(uuid=metadata.table_uuid),
             make(
@@ -178,6 +180,7 @@ class OpenTable(TableVersion):
         return Schema(*schema.fields, schema_id=highest + 1)
 
     def _count_errors(self, change: Change) -> Position:
+        """Return the position after a change, with the new number of error rows."""
         schema = self.metadata.schema()
         count = self.position.error_rows + parquet.count_errors(schema, change.added)
         count -= parquet.count_errors(schema, change.removed)
@@ -203,22 +206,9 @@ def _list_updates(
         yield make(update.RemoveSnapshotsUpdate, snapshot_ids=[snapshot_id])
 
 
-async def _in_row_groups(parts: AsyncIterable[pa.Table]) -> AsyncIterator[pa.Table]:
-    held = []
-    size = 0
-    async for rows in parts:
-        held.append(rows)
-        size += rows.nbytes
-        if size >= parquet.ROW_GROUP_BYTES:
-            yield pa.concat_tables(held)
-            held = []
-            size = 0
-    if held:
-        yield pa.concat_tables(held)
-
-
 def folder_of(cluster_id: str, topic_id: str) -> str:
-    """Return the key of a table's folder. A restored cluster has the same topic ids."""
+    """Return the key of a table's folder. It has the cluster's id, because a restored cluster has
+    the same topic ids as the original."""
     return f"{cluster_id}/{topic_id}"
 
 
@@ -230,6 +220,8 @@ def bounds(table: OpenTable, data_file: DataFile, column: str) -> tuple[int, int
     upper = (data_file.upper_bounds or {}).get(field.field_id)
     if lower is None or upper is None:
         return None
-    return int.from_bytes(lower, "little", signed=True), int.from_bytes(
-        upper, "little", signed=True
-    )
+    return _decode_bound(lower), _decode_bound(upper)
+
+
+def _decode_bound(encoded: bytes) -> int:
+    return int.from_bytes(encoded, "little", signed=True)

@@ -10,6 +10,7 @@ from quorate_broker.interfaces.admin.findings import steps
 from quorate_broker.shared.config import Settings
 
 MAX_NAMED = 5
+"""A finding names this many topics, and counts the others."""
 _KINDS = {
     TableState.NO_WRITER: (
         "table_writer_missing",

@@ -38,7 +38,7 @@ class TableState(enum.StrEnum):
 
 
 class TableStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """A value that is not known is null."""
+    """The state of one table. A value that is not known is null."""
 
     topic: str
     topic_id: str
@@ -71,8 +71,11 @@ class Tables(msgspec.Struct, frozen=True):
 def describe(
     wanted: Sequence[Wanted], summary: Summary, new_ids: Collection[str], problem: str = ""
 ) -> Tables:
-    """`new_ids` are the topics that no writer can be expected to have reported yet. `problem` says
-    why the ledger could not be read."""
+    """Return the state of each table, without its lag.
+
+    `new_ids` are the topics that no writer can be expected to have reported yet. `problem` says why
+    the ledger could not be read, or is empty.
+    """
     writers = tuple(
         TableWriter(name, one.error)
         for name, one in sorted(summary.writers.items())

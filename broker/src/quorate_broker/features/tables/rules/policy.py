@@ -18,10 +18,12 @@ SHORTEST_DEADLINE_MS = 20_000
 """A shorter deadline would leave no time for any query."""
 FOREVER = -1
 ARCHIVE_STEP_MS = 3_600_000
-"""An archive gives up its oldest rows only this often, because that rewrites a file."""
+"""An archive loses its oldest rows in steps of at most this time, because each rewrites a file."""
 
 
 class Times(NamedTuple):
+    """The share of the deadline that each step of an erasure may take."""
+
     deadline_ms: int = DEADLINE_MS
 
     @property
@@ -36,11 +38,13 @@ class Times(NamedTuple):
 
     @property
     def sweep_ms(self) -> int:
+        """The time between two sweeps."""
         return self.deadline_ms // 20
 
 
 class Bounds(NamedTuple):
-    """What a manifest says of a file's rows, if anything. Timestamps are in microseconds."""
+    """The lowest and highest values in a file, or None if its manifest lacks them. Timestamps are
+    in microseconds."""
 
     partitions: tuple[int, int] | None
     offsets: tuple[int, int] | None
@@ -49,14 +53,14 @@ class Bounds(NamedTuple):
 
 
 class Horizon(NamedTuple):
-    """A row leaves when it is before the start of its partition. In an archive, a row that has a
-    timestamp must also be older than `before_ms`."""
+    """Says which rows have expired: those before the start offset of their partition. In an
+    archive, a row that has a timestamp must also be older than `before_ms`."""
 
     starts: tuple[int, ...]
     before_ms: int | None = None
 
     def may_reach(self, bounds: Bounds) -> bool:
-        """Whether a file may have a row that leaves."""
+        """Whether a file with these bounds may have an expired row."""
         oldest = bounds.timestamps[0] if bounds.timestamps and bounds.has_all_timestamps else None
         if self.before_ms is not None and oldest is not None and oldest >= 1000 * self.before_ms:
             return False
@@ -83,14 +87,14 @@ def is_archive(table_retention_ms: int) -> bool:
 
 def explain_archive(topic: str) -> str:
     return (
-        f"The table of topic {topic} keeps its rows for table.retention.ms, also those that the "
-        "topic has lost to a trim or to retention. Wait for that time, lower it, or make the table "
-        f"follow its topic with `quorate topics alter {topic} --set table.retention.ms=0`."
+        f"The table of topic {topic} is an archive, so it keeps the rows of records that the topic "
+        "loses to a trim or to retention. Once the topic has lost the key's records, run "
+        "`quorate erase` to remove their rows."
     )
 
 
 def find_horizon(wanted: Wanted, settings: TableSettings, now_ms: int) -> Horizon:
-    """A partition whose start is not known loses no row."""
+    """Return which rows have expired by now. A partition whose start is unknown loses no row."""
     retention_ms = settings.table_retention_ms
     if retention_ms == FOREVER:
         return Horizon(())

@@ -1,4 +1,4 @@
-"""Makes each commit of a table, and does the work between the commits.
+"""The keeper makes each commit of a table, and does the work between the commits.
 
     with new rows        give a compacted topic one row for each key
     after some commits   remove the rows that the topic has lost, and merge small files
@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from msgspec.structs import replace
 from pyiceberg.manifest import DataFile
 
 from quorate_broker.features.tables.columns import layout
@@ -39,14 +40,17 @@ topic's compaction until the table is compared with the log."""
 ENDED = "ended"
 COMPLETE_MS = "quorate.complete-ms"
 """This property has `CatchingUp.complete_ms`."""
+SPARED_FROM = "quorate.spared-from"
+"""This property lists the offsets from which a drill's records have spared an archive's rows."""
 PAUSE_FACTOR = 10
-"""Work that grows with the table pauses for this many times as long as it has taken."""
+"""Work that grows with the table pauses for this many times as long as it has taken, so that it
+needs about a tenth of the writer's time."""
 MAX_MERGES = 8
-"""After this many merges, new rows get their turn."""
+"""After this many merges, which write at most 256 MiB, new rows get their turn."""
 
 
 class Tools(NamedTuple):
-    """What the tables of one writer share."""
+    """The tables of one writer share these."""
 
     clock: Clock
     leftovers: Leftovers
@@ -56,17 +60,17 @@ class Tools(NamedTuple):
 
 
 class Upkeep:
-    """Belongs to one opened table. After an error, its owner opens the table again."""
+    """An upkeep belongs to one opened table. After an error, its owner opens the table again."""
 
     def __init__(self, table: OpenTable, tools: Tools) -> None:
         self._table = table
         self._tools = tools
         self._clock = tools.clock
         self._commits = 0
-        """The number of commits since the last look at the files."""
+        """This many commits have followed the last look at the files."""
         self._horizon: Horizon | None = None
         self._oldest: dict[str, pa.Table] = {}
-        """What `select_oldest` has returned for the files that retention had to read."""
+        """`select_oldest` has returned these rows for the files that retention had to read."""
         self._compaction_ms = 0
         self._next_trim_ms = self._next_sweep_ms = self._next_comparison_ms = 0
         self._compared: dict[int, int] = {}
@@ -74,20 +78,20 @@ class Upkeep:
         self._damage = ""
         self._opened_ms = self._clock.wall_ms()
         self._compacting_ms = self._opened_ms
-        """The last time at which the topic may have been compacted."""
+        """The topic may have been compacted until this time."""
         stored = table.metadata.properties.get(COMPLETE_MS, "")
         complete_ms = int(stored) if stored.isdecimal() else 0
         self._catching_up = CatchingUp(complete_ms if table.position.offsets else self._opened_ms)
 
     def choose_interval_ms(self, configured_ms: int, wanted: Wanted) -> int:
-        """Return the time between two commits of new rows."""
+        """The result is the time between two commits of new rows."""
         if wanted.settings is None or not policy.compacts(wanted.settings):
             return configured_ms
         longest_ms = policy.choose_times(wanted.settings).commit_ms
         return min(max(configured_ms, PAUSE_FACTOR * self._compaction_ms), longest_ms)
 
     def find_problems(self, wanted: Wanted) -> tuple[str, str]:
-        """Return an error and a warning. Damage is an error, and so is a missed deadline."""
+        """The result is an error and a warning. Damage is an error, and so is a missed deadline."""
         if self._damage:
             return self._damage, ""
         if refs := history.list_other_refs(self._table.metadata):
@@ -107,10 +111,16 @@ class Upkeep:
         return (problem.message, "") if problem.keeps_data else ("", problem.message)
 
     async def commit(self, change: Change, wanted: Wanted) -> None:
-        """Commit new rows. Raises what `OpenTable.commit` raises."""
+        """This commits new rows, and raises what `ownership.commit` raises."""
         compacts = wanted.settings is not None and policy.compacts(wanted.settings)
         if compacts:
-            change = await self._compact(change)
+            change = await self._compact(change, wanted)
+            position = change.position or self._table.position
+            position = replace(position, compacted=position.offsets)
+            change = dataclasses.replace(change, position=position)
+        elif change.position is not None:
+            position = replace(change.position, compacted=self._table.position.compacted)
+            change = dataclasses.replace(change, position=position)
         has_ended = not compacts and self._was_compacted()
         properties = {
             **change.properties,
@@ -121,11 +131,11 @@ class Upkeep:
         self._commits += 1
 
     async def try_commit(self, wanted: Wanted) -> None:
-        """Commit a snapshot that changes nothing. Raises what `OpenTable.commit` raises."""
+        """This commits an empty snapshot, and raises what `ownership.commit` raises."""
         await self._commit(wanted, Change(is_rewrite=True))
 
     async def run(self, wanted: Wanted) -> None:
-        """Do what is due. The table's owner must have no uncommitted file in the store."""
+        """This does what is due. The table's owner must have no uncommitted file in the store."""
         if (settings := wanted.settings) is None:
             return
         now_ms = self._clock.wall_ms()
@@ -148,6 +158,8 @@ class Upkeep:
             # The last tombstones have erased their values in the log, but are only rows here.
             await self._remove_missing(wanted, {COMPACTED: "false"})
         horizon = policy.find_horizon(wanted, settings, self._clock.wall_ms())
+        if wanted.drill_starts:
+            horizon = Horizon(())  # the drill's end undoes its trims
         is_trim_due = horizon != self._horizon and self._clock.monotonic_ms() >= self._next_trim_ms
         if is_all_due or is_trim_due:
             await self._remove_expired(wanted, horizon)
@@ -160,9 +172,7 @@ class Upkeep:
             query_ms = policy.choose_times(wanted.settings).query_ms
             expired = history.plan_thinning(table.metadata, query_ms)
             change = dataclasses.replace(change, expired=expired)
-        await ownership.check(table)
-        await table.commit(change)
-        await ownership.renew(table)
+        await ownership.commit(table, change)
 
     def _is_compacted(self) -> bool:
         return self._table.metadata.properties.get(COMPACTED) == "true"
@@ -170,21 +180,24 @@ class Upkeep:
     def _was_compacted(self) -> bool:
         return self._table.metadata.properties.get(COMPACTED) in ("true", ENDED)
 
-    async def _compact(self, change: Change) -> Change:
+    async def _compact(self, change: Change, wanted: Wanted) -> Change:
         if self._is_compacted() and not change.added:
             return change
         started_ms = self._clock.monotonic_ms()
         files = [*await self._table.data_files(), *change.added]
         rewrite = Rewrite(self._table, self._tools.turn, change.schema)
-        await rewrite.mark_replaced(files, change.added if self._is_compacted() else files)
+        new = change.added if self._is_compacted() else files
+        await rewrite.mark_replaced(files, new, spared := row_rules.choose_spared(wanted))
         added, replaced = await rewrite.write()
         self._compaction_ms = self._clock.monotonic_ms() - started_ms
         added += (file for file in change.added if file not in replaced)
         removed = [file for file in replaced if file not in change.added]
-        return dataclasses.replace(change, added=added, removed=removed)
+        noted = {SPARED_FROM: ",".join(map(str, spared.drill_starts))} if spared else {}
+        properties = {**change.properties, **noted}
+        return dataclasses.replace(change, added=added, removed=removed, properties=properties)
 
     async def _compare_with_log(self, wanted: Wanted) -> None:
-        """Remove the rows that the log no longer has, if the writer may have missed a tombstone."""
+        """If the writer may have missed a tombstone, the rows leave that the log no longer has."""
         started_ms = self._clock.monotonic_ms()
         offsets = self._table.position.offsets
         if not self._catching_up.has_doubt or started_ms < self._next_comparison_ms:
@@ -268,7 +281,7 @@ class Upkeep:
         started_ms = self._clock.monotonic_ms()
         listing = await sweeping.sweep(self._table, commit, self._clock.wall_ms(), times)
         self._problem = await self._tools.leftovers.remove(
-            self._table.prefix, lambda key: history.name_of(key) in listing.lost, times
+            self._table.prefix, lambda key: history.name_of(key) in listing.needed, times
         )
         self._next_sweep_ms = started_ms + times.sweep_ms
         self._damage = await sweeping.find_damage(self._table, listing)

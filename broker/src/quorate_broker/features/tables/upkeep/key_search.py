@@ -1,4 +1,4 @@
-"""Searches the tables' store for a key, by decoding each file. A search of bytes would miss it.
+"""The writer searches its store for a key by decoding each file, because Parquet hides the bytes.
 
 The search reads what the store lists, and not what a table's metadata does. So it covers expired
 snapshots, uncommitted files, old versions, and the tables of other clusters. Whatever it cannot
@@ -11,6 +11,7 @@ import asyncio
 import functools
 import logging
 import re
+import traceback
 from collections.abc import Awaitable, Callable
 
 from quorate_broker.features.erasure.rules import matching
@@ -25,9 +26,11 @@ from quorate_broker.features.tables.client import BrokerError, TablesClient
 from quorate_broker.features.tables.iceberg.catalogs import Catalog, TableName
 from quorate_broker.features.tables.iceberg.files import Files, TableError, explain
 from quorate_broker.features.tables.iceberg.table import OpenTable
-from quorate_broker.features.tables.searches import Progress, Search, SearchedTable
+from quorate_broker.features.tables.rules import key_places
+from quorate_broker.features.tables.searches import Progress, Search, SearchAction, SearchedTable
 from quorate_broker.features.tables.upkeep import leftovers, sweeping
-from quorate_broker.features.tables.upkeep.rules import contents
+from quorate_broker.features.tables.upkeep.archives import ArchiveSearch
+from quorate_broker.features.tables.upkeep.rules import contents, history
 from quorate_broker.features.tables.upkeep.rules.history import name_of
 from quorate_broker.shared.object_store import directory
 from quorate_broker.shared.object_store.store import (
@@ -40,6 +43,7 @@ from quorate_broker.shared.object_store.store import (
 log = logging.getLogger("quorate_broker.tables.writer")
 
 MAX_LISTINGS = 20
+"""Each listing has fewer new files to read, so only a store in constant change needs this many."""
 _FOLDER = re.compile(r"[^/]+/(?P<topic_id>[0-9a-f-]{36})(?=/)")
 
 
@@ -57,15 +61,17 @@ async def serve(
         except BrokerError:
             continue  # the writer's reports fail too, and say why
         if (search := taken.search) is not None:
-            await _answer(client, search, KeySearch(search, catalog, files, open_decoder()))
+            kind = KeySearch if search.action is SearchAction.SEARCH_FILES else ArchiveSearch
+            await _answer(client, search, kind(search, catalog, files, open_decoder()))
 
 
-async def _answer(client: TablesClient, search: Search, work: KeySearch) -> None:
+async def _answer(client: TablesClient, search: Search, work: KeySearch | ArchiveSearch) -> None:
     async def search_safely() -> list[KeyPlace]:
         try:
             return (await work.run())[: searches.MAX_PLACES]
-        except Exception as error:  # a search must not stop the writer
-            log.exception("The search %s has failed", search.id)
+        except Exception as error:  # noqa: BLE001 - a search must not stop the writer
+            trace = "".join(traceback.format_tb(error.__traceback__))  # its text may have a value
+            log.error("The search %s has failed with %s\n%s", search.id, type(error), trace)
             why = f"The writer's search has failed with {type(error).__name__}: read its log."
             return [matching.make_unknown("tables", "all tables", why)]
 
@@ -81,7 +87,7 @@ async def _answer(client: TablesClient, search: Search, work: KeySearch) -> None
 
 
 class KeySearch:
-    """One search. `decoder` is None if the writer has no schema registry."""
+    """An instance runs one search. `decoder` is None if the writer has no schema registry."""
 
     def __init__(
         self, search: Search, catalog: Catalog, files: Files, decoder: RecordDecoder | None
@@ -96,9 +102,11 @@ class KeySearch:
             self._subjects[table.topic_id] = Subject(table.kind, table.topic, is_old=table.is_old)
         self._places = Places()
         self._read: set[str] = set()
-        """The names of the files that were read."""
+        """The search has read the files with these names."""
+        self._found: set[str] = set()
+        """The files with these names have the key."""
         self._quoted: dict[str, KeyPlace] = {}
-        """The data files of which a manifest has values, with the manifest's place."""
+        """A manifest in the given place has values of each of these data files."""
 
     async def run(self) -> list[KeyPlace]:
         """Return the places that have the key, or that could not be read."""
@@ -113,15 +121,16 @@ class KeySearch:
         for table, names in needed:
             for name in sorted(names - self._read)[:1]:
                 why = f"The file {name} is not in its table's folder, so it was not searched."
-                self._places.add_unknown(self._place_of(table), why)
+                self._places.add_unknown(key_places.place_of(table), why)
         await self._search_versions()  # last, because an object may have become one meanwhile
         for name in self._quoted.keys() - self._read:
             why = f"Another program has stored values of the deleted file {name} in a manifest."
             self._places.add_unknown(self._quoted[name], why)
+        outdated = {table.topic for table, names in needed if names and not names & self._found}
+        for place in self._places.list_all():
+            if place["state"] == "found" and place["topic"] in outdated:
+                place["is_outdated"] = True
         return self._places.list_all()
-
-    def _place_of(self, table: SearchedTable) -> KeyPlace:
-        return matching.make_place("tables", table.location or f"table {table.topic}", table.topic)
 
     async def _list_needed(self, searched: SearchedTable) -> set[str]:
         """Return the files that the listing must have. Another store would look clean otherwise."""
@@ -135,7 +144,7 @@ class KeySearch:
             return await sweeping.list_used(table, filter(None, refs))
         except (TableError, BrokerError, ObjectNotFoundError) as error:
             why = f"The table of topic {searched.topic} cannot be opened: {error}."
-            self._places.add_unknown(self._place_of(searched), why)
+            self._places.add_unknown(key_places.place_of(searched), why)
             return set()
 
     async def _search_objects(self, whole: KeyPlace) -> None:
@@ -148,7 +157,7 @@ class KeySearch:
                 try:
                     await self._search_file(key, functools.partial(store.get, key))
                 except ObjectNotFoundError:
-                    is_complete &= not key.endswith(".parquet")
+                    is_complete &= not history.may_have_values(key)
                 else:
                     searched.add(key)
             if is_complete:
@@ -205,14 +214,16 @@ class KeySearch:
             if key.endswith(".avro"):
                 quoted = await asyncio.to_thread(contents.list_quoted, content)
                 self._quoted |= dict.fromkeys(quoted, place)
-            else:
-                await self._search_rows(content, subject, place)
+            elif await self._search_rows(content, subject, place):
+                self._found.add(name_of(key))
         except contents.Undecodable as error:
             why = f"The file {name_of(key)} cannot be decoded, so it may have the key: {error}."
             self._places.add_unknown(place, why)
         self._read.add(name_of(key))
 
-    async def _search_rows(self, content: bytes, subject: Subject, place: KeyPlace) -> None:
+    async def _search_rows(self, content: bytes, subject: Subject, place: KeyPlace) -> bool:
+        """Return whether a row has the key."""
+        is_found = False
         origins = frozenset(self._search.origins)
         matcher = Matcher(self._counter.wanted, subject, origins.__contains__)
         steps = contents.find_keys(content, matcher)
@@ -221,3 +232,5 @@ class KeySearch:
                 count = Count()
                 await self._counter.add_step(sightings, subject.name, count)
                 self._places.add_found(place, partition, count)
+                is_found |= bool(count)
+        return is_found

@@ -1,4 +1,4 @@
-"""Reads which offsets a compacted log still has, to find the rows whose tombstones were missed."""
+"""The offsets that a compacted log still has show the rows whose tombstones were missed."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import uuid
 from collections.abc import AsyncIterator, Mapping
 
 from quorate_broker.features.tables.iceberg.files import TableError
+from quorate_broker.features.tables.log_reader import LogReader
 from quorate_broker.features.tables.shapes import Wanted
 from quorate_broker.features.tables.upkeep.rules.rows import Stretch
 from quorate_broker.interfaces.client.gateway import Gateway, Partition
@@ -16,15 +17,18 @@ from quorate_broker.interfaces.client.reader import Reader
 from quorate_broker.interfaces.client.tracker import Start, Tracker
 
 STEP_RECORDS = 1_000_000
+"""The offsets of a step take 8 MB, and each step needs one pass over the table's offsets."""
 WAIT_MS = 500
+"""The records exist already, so a fetch waits only while a leader changes."""
 STALLED_MS = 60_000
+"""No election takes this long, so the log has then lost records or its majority."""
 
 
 async def read(
     gateway: Gateway, spawn: Spawn, wanted: Wanted, ends: Mapping[int, int]
 ) -> AsyncIterator[Stretch]:
-    """Yield the log from its start to `ends`. Raises TableError and KafkaError, because a record
-    that could not be read must not count as missing."""
+    """The stretches cover the log from its start to `ends`. A failure raises TableError or
+    KafkaError, because a record that could not be read must not count as missing."""
 
     def stop(change: Change) -> None:
         raise TableError(f"the comparison with the log starts again, because {change.message}")
@@ -37,7 +41,7 @@ async def read(
     is_same = tracker.ids.get(wanted.topic) == uuid.UUID(wanted.topic_id)
     if not is_same or len(tracker.positions) < len(partitions):
         raise TableError(f"a partition of topic {wanted.topic} has no leader")
-    reader = Reader(gateway, tracker, spawn)
+    reader = LogReader(gateway, tracker, spawn)
     try:
         while _list_finished(tracker, ends) != tracker.assigned:
             starts = [tracker.positions[partition] for partition in partitions]

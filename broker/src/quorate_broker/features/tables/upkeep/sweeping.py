@@ -1,4 +1,4 @@
-"""Expires the old snapshots of a table, and deletes the objects that nobody needs any more.
+"""A sweep expires the old snapshots of a table, and deletes the objects that nobody needs.
 
 `rules.history` decides, and says why that is safe. Read next: `leftovers`.
 """
@@ -22,15 +22,16 @@ from quorate_broker.features.tables.upkeep.rules.history import name_of
 from quorate_broker.shared.object_store.store import ObjectStore, walk
 
 PARALLEL_DELETIONS = 4
+"""A few requests hide the store's latency, and leave its connections to the other tables."""
 
 Commit = Callable[[Change], Awaitable[None]]
 
 
 class Listing(NamedTuple):
     sizes: dict[str, int]
-    """The objects that the table's folder had before the sweep, by name."""
-    lost: set[str]
-    """The names of the files that the table needs, and that the store does not list."""
+    """The table's folder had objects with these names and sizes before the sweep."""
+    needed: set[str]
+    """The table needs the files with these names, which no writer ever changes."""
 
 
 async def sweep(table: OpenTable, commit: Commit, now_ms: int, times: Times) -> Listing:
@@ -56,7 +57,7 @@ async def sweep(table: OpenTable, commit: Commit, now_ms: int, times: Times) -> 
         if has_young_data and anchor.snapshot_id == table.metadata.current_snapshot_id:
             await commit(Change(is_rewrite=True))  # the next anchor of an idle table
     sizes = {name_of(stored.key): stored.size for stored in listed}
-    return Listing(sizes, used - sizes.keys() - {name_of(table.metadata_location)})
+    return Listing(sizes, used - {history.MARKER})
 
 
 async def find_damage(table: OpenTable, listing: Listing) -> str:

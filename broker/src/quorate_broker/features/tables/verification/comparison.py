@@ -15,6 +15,7 @@ from quorate_broker.features.tables.columns import layout
 from quorate_broker.features.tables.columns.converter import Converter, count_step
 from quorate_broker.features.tables.iceberg.files import TableError
 from quorate_broker.features.tables.iceberg.table import TableVersion
+from quorate_broker.features.tables.log_reader import LogReader
 from quorate_broker.features.tables.verification.tally import (
     Difference,
     Example,
@@ -30,6 +31,7 @@ from quorate_broker.interfaces.client.tracker import Start, Tracker
 from quorate_broker.shared import waiting
 
 WAIT_MS = 500
+"""The `max_wait_ms` of a fetch, as in Kafka's consumer. The comparison reads no future records."""
 
 Progress = Callable[[str, float], None]
 
@@ -41,10 +43,10 @@ async def compare(
     is_compacted: bool,
     progress: Progress,
 ) -> Verdict:
-    """Raises TableError, and the errors of the brokers, the store and the registry."""
+    """Compare all rows. Raises TableError, and the errors of brokers, store and registry."""
     async with waiting.task_group() as tasks:
         tracker = Tracker(Start(), History(_refuse_change))
-        with contextlib.closing(Reader(gateway, tracker, tasks.create_task)) as reader:
+        with contextlib.closing(LogReader(gateway, tracker, tasks.create_task)) as reader:
             log = _Log(gateway, tracker, reader)
             await log.open(table)
             return await _Comparison(table, log, converter, is_compacted).run(progress)
@@ -69,7 +71,9 @@ class _Log:
         position = table.position
         topic_id = str(self._tracker.ids.get(topic))
         if (position.cluster_id, position.topic_id) != (cluster_id, topic_id):
-            raise TableError(f"the table belongs to another topic than the present topic {topic}")
+            raise TableError(
+                f"the table does not belong to the topic that now has the name {topic}"
+            )
         count = len(self._tracker.topics[topic].leaders)
         self.partitions = [Partition(topic, number) for number in range(count)]
         self._tracker.assign(self.partitions)
@@ -107,9 +111,12 @@ class _Comparison:
         self._is_compacted = is_compacted
         self._verdict = Verdict()
         self._reached = {one: table.position.offsets.get(one.number, 0) for one in log.partitions}
+        compacted = table.position.compacted
         self._tallies = {
-            partition: PartitionTally(partition.number, offset, is_compacted, self._verdict)
-            for partition, offset in self._reached.items()
+            one: PartitionTally(
+                one.number, offset, is_compacted, self._verdict, compacted.get(one.number, 0)
+            )
+            for one, offset in self._reached.items()
         }
         self._starts: Positions = {}
         self._ends: Positions = {}
@@ -178,7 +185,8 @@ class _Comparison:
         return wanted
 
     async def _compare_records(self, partition: Partition) -> None:
-        """A record after the table's position may explain why compaction has removed another."""
+        """Look for the row of each record. A compacted topic is read to its end, because a record
+        after the table's position may explain why compaction has removed an earlier one."""
         end = min(self._reached[partition], self._ends[partition])
         if self._is_compacted:
             end = (await self._log.find(offsets.LATEST))[partition]

@@ -8,10 +8,13 @@ import hashlib
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from quorate_broker.features.tables.stand_ins import Unread
 from quorate_broker.interfaces.client.reader import Fetched
 
 MAX_EXAMPLES = 20
+"""All differences are counted, but only this many are shown with their offsets."""
 _PAGE_OFFSETS = 1 << 12
+"""Offsets are noted in bitmaps of this length, so that a gap in the log takes no memory."""
 
 
 class Difference(enum.StrEnum):
@@ -56,9 +59,16 @@ class Verdict:
 
 
 class PartitionTally:
-    """Gets all rows of a partition first, then its records in order, and then `finish`."""
+    """Finds the missing, repeated, extra and outdated rows of one partition.
 
-    def __init__(self, number: int, position: int, is_compacted: bool, verdict: Verdict) -> None:
+    Its owner first adds all rows, then adds the records in their order, and then calls `finish`.
+    """
+
+    def __init__(
+        self, number: int, position: int, is_compacted: bool, verdict: Verdict, compacted: int = 0
+    ) -> None:
+        """The topic was compacted when the table got the records before the offset `compacted`."""
+        self._compacted = compacted
         self._number = number
         self._position = position
         self._is_compacted = is_compacted
@@ -82,7 +92,7 @@ class PartitionTally:
         return 0 <= offset < self._position
 
     def add_unmatched(self, offset: int, key: bytes | None, start: int) -> None:
-        """Note a row whose record the log has not returned. `start` is the log's start since."""
+        """Note a row whose record the log lacks. `start` is the log's start after that read."""
         if offset < start:
             self._verdict.omitted[Omission.BEFORE_LOG] += 1
         elif self._is_compacted:
@@ -92,7 +102,8 @@ class PartitionTally:
 
     def add_records(self, records: Iterable[Fetched]) -> None:
         for record in records:
-            if self._is_compacted:
+            is_keyed = self._is_compacted or record.offset < self._compacted
+            if is_keyed and not isinstance(record.headers, Unread):
                 self._add_keyed(record)
             elif record.offset < self._position:
                 self._require_row(record.offset)

@@ -1,6 +1,6 @@
 """Reads the writer's credentials for the Admin API, the registry and an external catalog.
 
-Its connection to the brokers is that of a processor. Read next: `supervisor`.
+The writer connects to the brokers as a processor does. Read next: `supervisor`.
 """
 
 from __future__ import annotations

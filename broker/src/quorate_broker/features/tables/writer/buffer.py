@@ -2,7 +2,8 @@
 
 Records wait until they fill a row group, and are then compressed into a data file in memory. A file
 reaches the store only just before its commit, so a sweep never meets one that is still needed. If
-the budget is exceeded, each table that holds more than the average gives way. Read next: `feed`.
+the budget is exceeded, each table that holds at least the average compresses its records or commits
+its files. Read next: `feed`.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ class Budget:
         return self._half_bytes // max(1, len(self.held))
 
     def must_give_way(self, size: int) -> bool:
+        """Whether the buffers exceed their half, and one of `size` holds at least the average."""
         total = sum(self.held.values())
         return total > self._half_bytes and size * sum(map(bool, self.held.values())) >= total
 
@@ -59,6 +61,7 @@ class Buffer:
 
     @property
     def is_full(self) -> bool:
+        """Whether the table must commit before its interval has passed."""
         size = self._file_bytes
         if size >= FILE_BYTES or len(self._files) >= MAX_FILES:
             return True
@@ -72,7 +75,7 @@ class Buffer:
         del self._budget.held[self]
 
     async def add(self, records: list[Fetched], size: int) -> None:
-        """Takes the records out of their list, so that they are freed once they are compressed."""
+        """Add the records, and empty their list, so that compressing them frees their memory."""
         self._records += records
         records.clear()
         self._record_bytes += size
@@ -106,7 +109,7 @@ class Buffer:
             self.schema,
             last_column_id=table.metadata.last_column_id,
         )
-        if done.has_unknown_ids and self._late.may_arrive(self._records[:count]):
+        if done.lacks_schemas and self._late.may_arrive(self._records[:count]):
             del done
             await asyncio.sleep(late_schemas.RETRY_S)
             return
@@ -117,5 +120,6 @@ class Buffer:
         self._files[-1].add(done.rows)
 
     def _account(self) -> int:
+        """Tell the budget this buffer's size, and return it."""
         self._budget.held[self] = self._record_bytes + self._file_bytes
         return self._budget.held[self]

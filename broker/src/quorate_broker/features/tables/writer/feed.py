@@ -18,7 +18,7 @@ from quorate_broker.features.tables.client import TablesClient
 from quorate_broker.features.tables.columns import layout
 from quorate_broker.features.tables.columns.converter import Converter
 from quorate_broker.features.tables.iceberg.catalogs import Catalog
-from quorate_broker.features.tables.iceberg.files import Files, TableError
+from quorate_broker.features.tables.iceberg.files import REBUILD, Files, TableError
 from quorate_broker.features.tables.iceberg.position import Position
 from quorate_broker.features.tables.iceberg.table import (
     Change,
@@ -28,7 +28,7 @@ from quorate_broker.features.tables.iceberg.table import (
     folder_of,
 )
 from quorate_broker.features.tables.shapes import LEFT_OVER, TableReport, TopicState, Wanted
-from quorate_broker.features.tables.upkeep import ownership, removal
+from quorate_broker.features.tables.upkeep import disabling, ownership, removal, succession
 from quorate_broker.features.tables.upkeep.keeper import Tools, Upkeep
 from quorate_broker.features.tables.writer.buffer import Budget, Buffer
 from quorate_broker.features.tables.writer.late_schemas import LateSchemas
@@ -40,16 +40,14 @@ from quorate_broker.shared.clock import Clock
 from quorate_broker.shared.text import counted
 
 POLL_S = 1.0
-PAUSE_S = 0.2
-"""A feed that has caught up pauses for this long, so that one fetch brings many records."""
-BUSY_BYTES = 32 << 10
+"""A feed without records returns to its upkeep after this time, and sees whether it must end."""
 STEADY_MS = 30_000
 """A table that is still behind counts as working after this long without an error."""
 FIRST_INTERVAL_MS = 500
 """The time between commits doubles from here, so that the first rows appear at once."""
 MAX_ABANDONED = 3
-"""After so many failed commits in a row, an empty one must succeed before more files are written.
-No sweep can delete those files while the table takes no commit."""
+"""After this many failed commits in a row, an empty one must succeed before more files are written.
+Each failure leaves its files behind, and no sweep can delete them until a commit succeeds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,18 +65,21 @@ class Shared:
     budget: Budget
     commit_interval_ms: int
     finish: asyncio.Event
-    """Asks the feeds to commit what they hold, and to end."""
+    """When it is set, the feeds commit what they hold, and end."""
     report_soon: Callable[[], None]
     report_now: Callable[[], Awaitable[None]]
 
 
 class Feed:
-    """Lives while its topic has the same name and state. Its owner keeps `wanted` current."""
+    """Writes, hides or removes one table, as the state of its topic demands.
+
+    Its owner keeps `wanted` current, and replaces the feed if the topic's name or state changes.
+    """
 
     def __init__(self, wanted: Wanted, shared: Shared) -> None:
         self.wanted = wanted
         self._shared = shared
-        self._name = TableName(wanted.topic_id, wanted.topic)
+        self._name = TableName(wanted.topic_id, wanted.topic, wanted.former_topic)
         self._problems = Problems(f"Table {wanted.topic}", shared.clock)
         self._upkeep_problems = Problems(f"The upkeep of table {wanted.topic}", shared.clock)
         self._table: OpenTable | None = None
@@ -100,6 +101,7 @@ class Feed:
         snapshot = table.metadata.current_snapshot() if table else None
         rows = snapshot.summary["total-records"] if snapshot and snapshot.summary else 0
         error, warning = self._keeper.find_problems(self.wanted) if self._keeper else ("", "")
+        error = error or self._removal.error
         if not warning and table and (skipped := table.position.skipped_offsets):
             warning = f"the topic deleted {counted(skipped, 'offset')} before the table had them"
         return TableReport(
@@ -110,7 +112,7 @@ class Feed:
             error_rows=table.position.error_rows if table else None,
             committed_ms=snapshot.timestamp_ms if snapshot else None,
             error=self._problems.message or self._upkeep_problems.message or error,
-            warning=warning or self._removal.warning,
+            warning=warning,
         )
 
     async def run(self) -> None:
@@ -127,7 +129,13 @@ class Feed:
 
     async def _serve(self) -> None:
         if self.wanted.state is TopicState.ENABLED:
-            await self._write(await self._open())
+            table = await self._open()
+            while not await succession.take_over(table, self.wanted, self._shared.tools.turn):
+                await waiting.at_most(POLL_S, self._shared.finish.wait())
+                if self._shared.finish.is_set():
+                    return
+            await succession.replay_drill(table, self.wanted, self._shared.tools.turn)
+            await self._write(table)
         else:
             await self._shared.catalog.set_visible(self._name, is_visible=False)
             if self.wanted.state in LEFT_OVER:
@@ -135,7 +143,7 @@ class Feed:
             self._problems.clear()
 
     async def _remove(self) -> None:
-        """The list of wanted tables may be old, so the brokers confirm it before each attempt."""
+        """Delete the table. `wanted` may be outdated, so ask the brokers before each attempt."""
         shared = self._shared
         while not shared.finish.is_set():
             if self._removal.is_due:
@@ -168,9 +176,10 @@ class Feed:
         if (found.cluster_id, found.topic_id) != (start.cluster_id, start.topic_id):
             raise TableError(
                 f"the table has the records of topic {found.topic_id} in cluster "
-                f"{found.cluster_id}: set table.enable=false until it is gone, and enable it again"
+                f"{found.cluster_id}: {REBUILD}"
             )
         await ownership.check(table)
+        await disabling.call_off(table)
         self._table = table
         self._location = table.metadata.location
         return table
@@ -189,13 +198,14 @@ class Feed:
             self._steady_ms = shared.clock.monotonic_ms() + STEADY_MS
             shared.report_soon()
             while not shared.finish.is_set():
-                await self._keep_up(keeper)  # first, so that rows that keep failing cannot stop it
+                await self._run_upkeep(keeper)  # first, so that failing rows cannot prevent it
                 await self._step(keeper, source, buffer)
             if not buffer.is_empty:
                 await self._commit(keeper, source, buffer)
 
-    async def _keep_up(self, keeper: Upkeep) -> None:
-        """Upkeep that fails must not stop new rows. If it has lost a commit, the table is stale."""
+    async def _run_upkeep(self, keeper: Upkeep) -> None:
+        """A failure of the upkeep stops no new rows. Only after CommitFailed must the table be
+        loaded again."""
         clock = self._shared.clock
         if clock.monotonic_ms() < self._next_upkeep_ms:
             return
@@ -213,7 +223,7 @@ class Feed:
         shared = self._shared
         wait_s = POLL_S
         if not buffer.is_empty:
-            wait_s = min(POLL_S, max(PAUSE_S, self._find_delay_ms() / 1000))
+            wait_s = min(POLL_S, max(0, self._find_delay_ms()) / 1000)
         records, size = await source.poll(wait_s, shared.budget.poll_bytes)
         await buffer.add(records, size)
         has_moved = source.position.offsets != self.offsets
@@ -221,8 +231,6 @@ class Feed:
             await self._commit(keeper, source, buffer)
         if self._has_caught_up() or shared.clock.monotonic_ms() >= self._steady_ms:
             self._problems.clear()
-        if 0 < size < BUSY_BYTES:
-            await waiting.at_most(PAUSE_S, shared.finish.wait())
 
     def _has_caught_up(self) -> bool:
         offsets = self.offsets or {}
@@ -232,6 +240,7 @@ class Feed:
         )
 
     def _find_delay_ms(self) -> int:
+        """Return the time until the next commit is due."""
         return self._next_commit_ms - self._shared.clock.monotonic_ms()
 
     async def _commit(self, keeper: Upkeep, source: Source, buffer: Buffer) -> None:

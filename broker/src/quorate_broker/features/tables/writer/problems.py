@@ -22,22 +22,26 @@ log = logging.getLogger("quorate_broker.tables.writer")
 FIRST_PAUSE_S = 0.1
 LONGEST_PAUSE_S = 10.0
 TOLERATED = 2
-"""So many failures in a row are usual, as when a table moves to another writer."""
+"""This many failures in a row are not reported, because they are usual when a table moves to
+another writer."""
 REPEAT_MS = 60_000
+"""A failure that lasts is logged again after this time."""
 _EXPECTED = (TableError, BrokerError, StoreError, KafkaError, UnavailableError, OSError)
 
 
 class Problems:
+    """Counts the failures in a row of one piece of work, which the log calls `subject`."""
+
     def __init__(self, subject: str, clock: Clock) -> None:
         self.message = ""
-        """Why the work keeps failing, or empty."""
+        """Why the work keeps failing. It is empty while the work succeeds."""
         self._subject = subject
         self._clock = clock
         self._count = 0
         self._next_log_ms = 0
 
     def add(self, error: Exception) -> float:
-        """Return the seconds until the next try."""
+        """Note a failure, and return the seconds until the next try."""
         message = escape(describe(error))[:MAX_MESSAGE_CHARACTERS]
         self._count += 1
         if self._count > TOLERATED or isinstance(error, StoreError):  # the store has retried

@@ -1,6 +1,6 @@
-"""Follows the list of wanted tables, runs a feed for each of this writer's, and reports on them.
+"""The writer follows the list of wanted tables, and runs a feed for each of its own.
 
-Read next: `feed`.
+It also reports on them to the brokers. Read next: `feed`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from quorate_broker.features.tables.shapes import (
     Wanted,
     WriterReport,
 )
-from quorate_broker.features.tables.upkeep import key_search, log_offsets
+from quorate_broker.features.tables.upkeep import key_search, log_offsets, ownership
 from quorate_broker.features.tables.upkeep.keeper import Tools
 from quorate_broker.features.tables.upkeep.leftovers import Leftovers
 from quorate_broker.features.tables.writer import access
@@ -45,14 +45,19 @@ from quorate_broker.shared.object_store.opening import open_store
 from quorate_broker.shared.text import counted
 
 REQUEST_MS = 10_000
+"""A silent broker is given up long before the writer would count as missing."""
 LIST_INTERVAL_S = 1.0
+"""A new table, a trim and a changed setting reach the writer within this time."""
 STORE_CHECK_S = 60.0
+"""A writer without work also reports a store that refuses it. A store may bill each request."""
 REPORT_PAUSE_S = 0.25
+"""The commits of many tables share one report, because the brokers store each one."""
 LEAVE_S = 2.0
+"""Leaving the group only speeds up the takeover, so it must not use up the time to stop."""
 
 
 async def run(options: Options, clock: Clock, source: random.Random, finish: asyncio.Event) -> None:
-    """Write tables until `finish` is set."""
+    """The writer runs until `finish` is set."""
     problems = Problems("The writer", clock)
     while not finish.is_set():
         try:
@@ -85,7 +90,7 @@ async def _connect_and_run(
             clock=clock,
             gateway=gateway,
             files=files,
-            catalog=_open_catalog(options, client, files, cluster_id),
+            catalog=_open_catalog(options, reporter, files, cluster_id),
             client=client,
             tools=Tools(clock, Leftovers(files, clock), read_log, asyncio.Lock()),
             converter=converter,
@@ -104,12 +109,18 @@ async def _connect_and_run(
         await _Service(options, shared, client, reporter, tasks.create_task).run()
 
 
-def _open_catalog(options: Options, client: TablesClient, files: Files, cluster_id: str) -> Catalog:
+def _open_catalog(options: Options, reporter: _Reporter, files: Files, cluster_id: str) -> Catalog:
     if not options.catalog:
-        return BuiltInCatalog(client, files)
+        return BuiltInCatalog(reporter.client, files)
     from quorate_broker.features.tables.iceberg.external import ExternalCatalog
 
-    return ExternalCatalog(access.load_catalog(options), options.catalog_namespace, cluster_id)
+    external = ExternalCatalog(access.load_catalog(options), options.catalog_namespace, cluster_id)
+    return ownership.SharedCatalog(external, reporter, files.new_id)
+
+
+def _needs_new_feed(now: Wanted, before: Wanted) -> bool:
+    has_drill_ended = bool(before.drill_starts) and not now.drill_starts
+    return has_drill_ended or (now.topic, now.state) != (before.topic, before.state)
 
 
 class _Running(NamedTuple):
@@ -118,33 +129,57 @@ class _Running(NamedTuple):
 
 
 class _Reporter:
+    """This class sends the reports, and implements `ownership.Tokens` with them."""
+
     def __init__(self, client: TablesClient, commit_interval_ms: int) -> None:
         self.is_due = asyncio.Event()
         self.running: dict[str, _Running] = {}
-        """By topic id."""
+        """The keys are topic ids."""
         self.problems: list[Problems] = []
-        self._client = client
+        self.client = client
         self._commit_interval_ms = commit_interval_ms
+        self._unsent: dict[str, tuple[str, ...]] = {}
         self._sending = asyncio.Lock()
 
     async def send(self) -> None:
         async with self._sending:  # an older report must not overtake a newer one
-            self.is_due.clear()
-            report = WriterReport(
-                writer=f"{socket.gethostname()}:{os.getpid()}",
-                tables=tuple(running.feed.report() for running in self.running.values()),
-                end_offsets={
-                    topic_id: tuple(one.end_offset for one in running.feed.wanted.partitions)
-                    for topic_id, running in self.running.items()
-                },
-                commit_interval_ms=self._commit_interval_ms,
-                error=next((found.message for found in self.problems if found.message), ""),
-            )
-            await self._client.report(report)
+            await self._send()
+
+    async def announce(self, topic_id: str, tokens: tuple[str, ...]) -> None:
+        """An erasure may commit beside the table's feed, so earlier tokens are sent first."""
+        while self._unsent.setdefault(topic_id, tokens) != tokens:
+            await self._send_tokens(topic_id)
+        await self._send_tokens(topic_id)
+
+    async def _send_tokens(self, topic_id: str) -> None:
+        """The tables that wait for the same report share it."""
+        async with self._sending:
+            if topic_id in self._unsent:
+                await self._send()
+
+    async def list_announced(self, topic_id: str) -> tuple[str, ...]:
+        listed = (await self.client.list_wanted()).tables
+        return next((one.tokens for one in listed if one.topic_id == topic_id), ())
+
+    async def _send(self) -> None:
+        self.is_due.clear()
+        report = WriterReport(
+            writer=f"{socket.gethostname()}:{os.getpid()}",
+            tables=tuple(running.feed.report() for running in self.running.values()),
+            end_offsets={
+                topic_id: tuple(one.end_offset for one in running.feed.wanted.partitions)
+                for topic_id, running in self.running.items()
+            },
+            tokens=dict(self._unsent),
+            commit_interval_ms=self._commit_interval_ms,
+            error=next((found.message for found in self.problems if found.message), ""),
+        )
+        await self.client.report(report)
+        self._unsent = dict(self._unsent.items() - report.tokens.items())
 
 
 class _Service:
-    """Implements `client.group.Owner`. A rebalance stops only the feeds that move."""
+    """This class implements `client.group.Owner`. A rebalance stops only the feeds that move."""
 
     def __init__(
         self,
@@ -164,7 +199,7 @@ class _Service:
         self._wanted: tuple[Wanted, ...] = ()
         self._member: GroupMember | None = None
         self._refusal: Exception | None = None
-        """Why the last membership has ended. It counts until the next one has an assignment."""
+        """This error has ended the last membership. It counts until the next has an assignment."""
         self._subscribed: set[str] = set()
         self._assigned: set[str] = set()
 
@@ -252,7 +287,7 @@ class _Service:
         return GroupMember(membership, self, self._spawn)
 
     async def on_revoked(self) -> None:
-        """Choose the topics for the next join."""
+        """The next join subscribes to the topics that are wanted now."""
         self._subscribed.clear()
         self._subscribed.update(wanted.topic for wanted in self._wanted)
 
@@ -268,7 +303,7 @@ class _Service:
         own = {wanted.topic_id: wanted for wanted in self._wanted if wanted.topic in self._assigned}
         for topic_id, (feed, task) in tuple(self._running.items()):
             now = own.get(topic_id)
-            if now is None or (now.topic, now.state) != (feed.wanted.topic, feed.wanted.state):
+            if now is None or _needs_new_feed(now, feed.wanted):
                 task.cancel()
                 del self._running[topic_id]
         for topic_id, wanted in own.items():

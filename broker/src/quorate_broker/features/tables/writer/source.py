@@ -15,23 +15,30 @@ from typing import override
 import msgspec
 
 from quorate_broker.core.wire.messages import offset_for_leader_epoch as messages
-from quorate_broker.features.tables.iceberg.files import TableError
+from quorate_broker.features.tables.iceberg.files import REBUILD, TableError
 from quorate_broker.features.tables.iceberg.position import Position
+from quorate_broker.features.tables.log_reader import LogReader
 from quorate_broker.interfaces.client import offsets
 from quorate_broker.interfaces.client.gateway import Gateway, Partition, Positions, check
 from quorate_broker.interfaces.client.group import Spawn
 from quorate_broker.interfaces.client.history import History
-from quorate_broker.interfaces.client.reader import Fetched, Reader
+from quorate_broker.interfaces.client.reader import Fetched
 from quorate_broker.interfaces.client.tracker import Start, Tracker
 from quorate_broker.shared import waiting
 
 log = logging.getLogger("quorate_broker.tables.writer")
 
-FETCH_WAIT_MS = 5_000
+FETCH_MIN_BYTES = 32 << 10
+FETCH_MAX_WAIT_MS = 200
+"""Kafka's `fetch.min.bytes` and `fetch.max.wait.ms`, while a topic gets records. A table commits
+only once in its interval, so a fetch for each small batch would not make its rows appear sooner."""
+IDLE_WAIT_MS = 5_000
+"""After a poll without records, the next fetch waits this long for the first one. A quiet topic
+therefore costs few requests."""
 
 
 class _Tracker(Tracker):
-    """Leaves a position that is out of range to the `Source`."""
+    """Does not reset a position that is out of range, because the `Source` decides on that."""
 
     is_out_of_range = False
 
@@ -41,16 +48,17 @@ class _Tracker(Tracker):
 
 
 class Source:
-    """After an error, its owner must discard the records that it has not committed."""
+    """The reader of one topic. After an error, its owner must discard all uncommitted records."""
 
     def __init__(self, gateway: Gateway, topic: str, start: Position, spawn: Spawn) -> None:
         self._gateway = gateway
         self._topic = topic
         self._start = start
         self._tracker = _Tracker(Start(), History(lambda _: None))
-        self._reader = Reader(gateway, self._tracker, spawn)
+        self._reader = LogReader(gateway, self._tracker, spawn)
         self._reader.epochs = {Partition(topic, number): at for number, at in start.epochs.items()}
         self._skipped = start.skipped_offsets
+        self._is_idle = True
         self._passed: list[Position] = []
         """The positions at which an epoch has ended since the last `confirm`."""
 
@@ -76,7 +84,7 @@ class Source:
         self._reader.close()
 
     async def poll(self, timeout_s: float, limit_bytes: int) -> tuple[list[Fetched], int]:
-        """Return the next records, and their memory."""
+        """Return the next records, and the bytes of memory that they take."""
         await self._follow()
         if self._tracker.is_out_of_range:
             await self._skip_deleted()
@@ -84,11 +92,14 @@ class Source:
         before_bytes = self._reader.polled_bytes
         found: list[Fetched] = []
         self._reader.limit_bytes = limit_bytes
+        self._reader.min_bytes = 1 if self._is_idle else FETCH_MIN_BYTES
+        wait_ms = IDLE_WAIT_MS if self._is_idle else FETCH_MAX_WAIT_MS
 
         async def take() -> None:
-            found.extend(await self._reader.poll(FETCH_WAIT_MS))
+            found.extend(await self._reader.poll(wait_ms))
 
         await waiting.at_most(timeout_s, take())  # the fetches stay in flight
+        self._is_idle = not found
         if before.epochs.items() - _by_number(self._reader.epochs).items():
             self._passed.append(before)
         return found, self._reader.polled_bytes - before_bytes
@@ -164,5 +175,5 @@ def _lost(partition: Partition, end: int, position: int) -> TableError:
     first = f"from offset {end} on" if end >= 0 else f"before offset {position}"
     return TableError(
         f"{partition} has lost records {first} that its table has. Copy the rows that you need; "
-        "then set table.enable=false until the table is gone, and enable it again"
+        f"then {REBUILD}"
     )

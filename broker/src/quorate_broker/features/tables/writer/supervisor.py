@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import random
 import signal
 from concurrent.futures import ThreadPoolExecutor
@@ -21,15 +22,22 @@ from quorate_broker.shared.clock import Clock
 log = logging.getLogger("quorate_broker.tables.writer")
 
 CHECK_INTERVAL_S = 0.5
+"""How often the files of the credentials are checked for a change."""
 FINISH_TIMEOUT_S = 5.0
+"""The time for the last commits. Records that miss it are read again after the next start."""
 HEAPS = 2
+"""By default, glibc gives each thread a heap, whose free memory no other thread can use."""
+KEPT_BYTES = 32 << 20
+"""A heap keeps this much free memory. Each row group would otherwise fault its pages in again."""
 MAX_THREADS = 64
 """Tables that wait for a silent registry must leave threads for the others."""
 
 
 async def run(options: Options, clock: Clock, source: random.Random) -> None:
     """Write tables as the only work of this process."""
-    portability.limit_free_memory(HEAPS)
+    portability.limit_free_memory(HEAPS, KEPT_BYTES)
+    # Arrow's own allocator would keep a second stock of free memory, beyond that limit.
+    os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.set_default_executor(ThreadPoolExecutor(MAX_THREADS))

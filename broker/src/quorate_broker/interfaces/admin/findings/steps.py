@@ -225,7 +225,7 @@ _WORDINGS: Final = {
     Remedy.GIVE_UP_TABLE: _Wording(
         "To do without a table, remove table.enable from its topic. To do without a writer, remove "
         "it from all topics, delete the folders that `quorate tables list -o json` names, and "
-        "delete the topic _tables."
+        "run `quorate tables forget` for each of them."
     ),
     Remedy.CHECK_STORE: _Wording(
         "Check the object store. Producers can continue while the disks have space."

@@ -1,1 +1,1 @@
-"""Decides which rows, files and snapshots a table gives up. No module performs I/O."""
+"""These modules decide which rows, files and snapshots a table gives up. None performs I/O."""

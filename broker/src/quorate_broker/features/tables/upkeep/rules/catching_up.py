@@ -1,4 +1,4 @@
-"""Knows since when a table may have missed a tombstone.
+"""This module knows since when a table may have missed a tombstone.
 
 Brokers remove a tombstone `delete.retention.ms` after the value that it has erased. A writer that
 was away or behind for longer may never see it. Read next: `keeper`.
@@ -41,6 +41,6 @@ class CatchingUp:
             self.complete_ms = goal_ms
 
     def settle(self) -> None:
-        """Note that the table was compared with the log."""
+        """The table has been compared with the log."""
         self.has_doubt = False
         self.complete_ms = self.reached_ms

@@ -1,4 +1,4 @@
-"""Finds what the files of a table hold of a key. Any program may have written them."""
+"""This module finds what a table's files hold of a key. Any program may have written them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from quorate_broker.features.tables.iceberg import parquet
 from quorate_broker.features.tables.upkeep.rules.history import MARKER, name_of
 
 STEP_ROWS = 2_000
-_COLUMNS = (layout.PARTITION, layout.OFFSET, layout.KEY, layout.HEADERS, *layout.TOMBSTONE_COLUMNS)
+"""The rows of a step become Python objects, which take far more memory than their columns."""
+COLUMNS = (layout.PARTITION, layout.OFFSET, layout.KEY, layout.HEADERS, *layout.TOMBSTONE_COLUMNS)
 _BOUNDED_IDS = {layout.BASE.find_field(name).field_id for name in parquet.BOUNDED}
 
 
@@ -25,26 +26,26 @@ class Undecodable(Exception):
 
 
 def is_plain(key: str) -> bool:
-    """Whether a file has no place for values. A metadata file has schemas, counts and positions."""
+    """A plain file has no place for values. A metadata file has schemas, counts and positions."""
     return key.endswith(".metadata.json") or name_of(key) == MARKER
 
 
 def find_keys(content: bytes, matcher: Matcher) -> Iterator[dict[int, list[Sighting]]]:
-    """Yield the sightings in a data file in steps, by partition. Raises Undecodable."""
+    """Each step has the sightings in some rows, by partition. A bad file raises Undecodable."""
     try:
         file = pq.ParquetFile(pa.BufferReader(content))
-        if not set(_COLUMNS).issubset(file.schema_arrow.names):
+        if not set(COLUMNS).issubset(file.schema_arrow.names):
             raise Undecodable("it lacks the columns of a table")
         for group in range(file.num_row_groups):
-            for batch in file.iter_batches(STEP_ROWS, [group], _COLUMNS, use_threads=False):
-                yield _judge(pa.Table.from_batches([batch]), matcher)
+            for batch in file.iter_batches(STEP_ROWS, [group], COLUMNS, use_threads=False):
+                yield judge(pa.Table.from_batches([batch]), matcher)
     except pa.ArrowException, OSError:
         raise Undecodable("it is no valid Parquet file") from None
 
 
-def _judge(rows: pa.Table, matcher: Matcher) -> dict[int, list[Sighting]]:
+def judge(rows: pa.Table, matcher: Matcher) -> dict[int, list[Sighting]]:
     found: dict[int, list[Sighting]] = {}
-    columns = (rows[name].to_pylist() for name in _COLUMNS[:4])
+    columns = (rows[name].to_pylist() for name in COLUMNS[:4])
     tombstones = layout.find_tombstones(rows).to_pylist()
     for partition, offset, key, listed, is_tombstone in zip(*columns, tombstones, strict=True):
         headers = tuple((header["key"], header["value"]) for header in listed or ())
@@ -54,8 +55,8 @@ def _judge(rows: pa.Table, matcher: Matcher) -> dict[int, list[Sighting]]:
 
 
 def list_quoted(content: bytes) -> set[str]:
-    """Return the data files of which a manifest has values, as bounds or as a partition. The writer
-    stores none. Raises Undecodable unless the file is a manifest or a list of manifests."""
+    """A manifest quotes a data file if it has its values, as bounds or as a partition. The writer
+    stores none. Anything but a manifest or a list of manifests raises Undecodable."""
     quoted = set()
     try:
         entries: Iterator[Any] = fastavro.reader(io.BytesIO(content))

@@ -1,4 +1,4 @@
-"""Chooses the snapshots to expire, and the objects to sweep.
+"""This module chooses the snapshots to expire, and the objects to sweep.
 
 The *anchor* is the snapshot that was current when the oldest running query may have begun. A sweep
 deletes only objects that are older than the anchor's manifest list, and that no remaining snapshot
@@ -27,12 +27,14 @@ from quorate_broker.shared.clock import MAX_CLOCK_SKEW_MS
 from quorate_broker.shared.object_store.store import StoredObject
 
 MARKER = "last-snapshot.json"
-"""The object in which `ownership` notes the last commit."""
+"""`ownership` notes the last commit in this object."""
 MAX_SNAPSHOTS = 50
+"""Each commit writes the metadata of all snapshots, and the brokers store it too."""
 THINNED_SNAPSHOTS = 15
-"""Beyond `MAX_SNAPSHOTS`, about this many stay, spread over the time of a query."""
+"""Beyond `MAX_SNAPSHOTS`, about this many stay. By default, that is one for each minute of a query,
+so the anchor is at most a minute too old."""
 FOREIGN_MS = 24 * 3_600_000
-"""How long another program may take from writing a file to committing it."""
+"""Another program may take this long to commit a file. A day covers a nightly job."""
 _OWN_DATA = re.compile(FILE_PREFIX + r"[0-9a-f-]{36}\.parquet")
 _OWN_METADATA = re.compile(r"[0-9]+-m0\.avro|snap-[0-9]+\.avro|.*\.metadata\.json")
 """No catalog accepts a metadata file that is older than its table's snapshot, whoever wrote it."""
@@ -52,12 +54,18 @@ def is_own(key: str) -> bool:
     return bool(_OWN_DATA.fullmatch(name_of(key)) or _OWN_METADATA.fullmatch(name_of(key)))
 
 
+def may_have_values(key: str) -> bool:
+    """Another program may write any format under any name, so only known metadata is ruled out. A
+    manifest may have copied that program's bounds, but their data file stays at least as long."""
+    return name_of(key) != MARKER and not _OWN_METADATA.fullmatch(name_of(key))
+
+
 def _list_pinned(metadata: TableMetadata) -> set[int | None]:
     return {metadata.current_snapshot_id, *(ref.snapshot_id for ref in metadata.refs.values())}
 
 
 def list_other_refs(metadata: TableMetadata) -> list[str]:
-    """Return the tags and branches of other programs. Their snapshots never expire."""
+    """Other programs have made these tags and branches. Their snapshots never expire."""
     return sorted(metadata.refs.keys() - {MAIN_BRANCH})
 
 
@@ -73,7 +81,7 @@ def plan_expiry(metadata: TableMetadata, oldest_query_ms: int) -> Expiry:
 
 
 def plan_thinning(metadata: TableMetadata, query_ms: int) -> list[int]:
-    """Return the snapshots that frequent commits can do without. Their files stay for queries."""
+    """Frequent commits can do without the returned snapshots. Their files stay for queries."""
     if len(metadata.snapshots) < MAX_SNAPSHOTS:
         return []
     step_ms = query_ms // THINNED_SNAPSHOTS
@@ -85,7 +93,7 @@ def plan_thinning(metadata: TableMetadata, query_ms: int) -> list[int]:
 
 
 def list_to_read(metadata: TableMetadata, anchor: Snapshot | None) -> list[Snapshot]:
-    """Return the snapshots that may list an object that is older than the anchor. The writer's
+    """Only the returned snapshots may list an object that is older than the anchor. The writer's
     later snapshots have only the files of their parents, and new ones."""
     pinned = _list_pinned(metadata)
     later_ms = anchor.timestamp_ms + MAX_CLOCK_SKEW_MS if anchor else 0
@@ -99,7 +107,7 @@ def list_to_read(metadata: TableMetadata, anchor: Snapshot | None) -> list[Snaps
 
 
 def list_named(metadata: TableMetadata) -> set[str]:
-    """Return the names of the files that the metadata itself lists."""
+    """The metadata itself lists the files with the returned names."""
     statistics = [*metadata.statistics, *metadata.partition_statistics]
     locations = [file.statistics_path for file in statistics]
     locations += [entry.metadata_file for entry in metadata.metadata_log]
@@ -110,7 +118,7 @@ def list_named(metadata: TableMetadata) -> set[str]:
 class Sweep(NamedTuple):
     garbage: list[str]
     has_young_data: bool
-    """Whether an abandoned data file waits for a newer anchor."""
+    """This is true if an abandoned data file waits for a newer anchor."""
 
 
 def plan_sweep(
@@ -125,6 +133,6 @@ def plan_sweep(
         patience_ms = 0 if is_own(name) or name in released else FOREIGN_MS
         if stored.modified_ms + patience_ms < anchor_ms:
             garbage.append(stored.key)
-        elif name.endswith(".parquet") and stored.modified_ms + patience_ms < now_ms:
+        elif may_have_values(name) and stored.modified_ms + patience_ms < now_ms:
             has_young_data = True
     return Sweep(garbage, has_young_data)
