@@ -143,10 +143,10 @@ spec:
                 - message: replicas must be between 1 and 99, or 0 if a pool has brokers
                   rule: self >= 0 && self <= 99
               pools:
-                description: Pools besides the default pool. The operator drains a pool that you remove.
+                description: Pools besides the default pool, from which they inherit none of these fields.
+                  The operator drains a pool that you remove.
                 type: array
                 items:
-                  description: A pool of brokers, which inherits none of these fields.
                   type: object
                   properties:
                     name:
@@ -494,8 +494,6 @@ spec:
                                 description: As in spec.template.
                                 type: array
                                 items:
-                                  description: A pod's container. By default, it meets the `restricted`
-                                    Pod Security Standard.
                                   type: object
                                   properties:
                                     name:
@@ -525,8 +523,6 @@ spec:
                                 description: As in spec.template.
                                 type: array
                                 items:
-                                  description: A pod's container. By default, it meets the `restricted`
-                                    Pod Security Standard.
                                   type: object
                                   properties:
                                     name:
@@ -556,7 +552,6 @@ spec:
                                 description: As in spec.template.
                                 type: array
                                 items:
-                                  description: A volume, as in a pod's spec.
                                   type: object
                                   properties:
                                     name:
@@ -584,7 +579,6 @@ spec:
                             description: As in spec.template.
                             type: array
                             items:
-                              description: An environment variable, with either value or valueFrom.
                               type: object
                               properties:
                                 name:
@@ -626,8 +620,6 @@ spec:
                       every flanking node, and the nodes share the input partitions.
                     type: array
                     items:
-                      description: A Python function that turns each input record into any number of output
-                        records.
                       type: object
                       properties:
                         name:
@@ -752,7 +744,6 @@ spec:
                             reference is `optional`. A changed value reloads the function.
                           type: array
                           items:
-                            description: An environment variable, with either value or valueFrom.
                             type: object
                             properties:
                               name:
@@ -790,11 +781,10 @@ spec:
                     x-kubernetes-list-type: map
                   containers:
                     description: Additional containers in each flanking node's pod, for example Kafka
-                      clients. They get the environment variables QUORATE_BOOTSTRAP_SERVERS and QUORATE_PROXY_URL.
+                      clients. They get the environment variables QUORATE_BOOTSTRAP_SERVERS and QUORATE_PROXY_URL,
+                      and the same defaults as `template.pod.spec.containers`.
                     type: array
                     items:
-                      description: A pod's container. By default, it meets the `restricted` Pod Security
-                        Standard.
                       type: object
                       properties:
                         name:
@@ -1537,7 +1527,6 @@ spec:
                   be of type internal. Defaults to the listener `clients` on port 9093, with TLS and SCRAM.
                 type: array
                 items:
-                  description: A port on which every broker serves the Kafka protocol.
                   type: object
                   properties:
                     name:
@@ -1716,7 +1705,6 @@ spec:
                       description: Gateways that serve a listener of type tlsroute, as in a TLSRoute.
                       type: array
                       items:
-                        description: Gateway that a TLSRoute attaches to, as in the Gateway API.
                         type: object
                         properties:
                           name:
@@ -1811,7 +1799,6 @@ spec:
                       description: Overrides for the Services of individual brokers.
                       type: array
                       items:
-                        description: Overrides for the Service of one broker.
                         type: object
                         properties:
                           nodeId:
@@ -2102,7 +2089,6 @@ spec:
                   cluster's own namespace has no restrictions unless it has an entry.
                 type: array
                 items:
-                  description: What one namespace can declare.
                   type: object
                   properties:
                     namespace:
@@ -2469,11 +2455,9 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                           initContainers:
                             description: Init containers, which run before the broker or flanking node
-                              starts.
+                              starts. They have the same defaults as `containers`.
                             type: array
                             items:
-                              description: A pod's container. By default, it meets the `restricted` Pod
-                                Security Standard.
                               type: object
                               properties:
                                 name:
@@ -2501,11 +2485,9 @@ spec:
                             x-kubernetes-list-type: map
                           containers:
                             description: Sidecar containers, which run alongside the broker or flanking
-                              node.
+                              node. By default, they meet the `restricted` Pod Security Standard.
                             type: array
                             items:
-                              description: A pod's container. By default, it meets the `restricted` Pod
-                                Security Standard.
                               type: object
                               properties:
                                 name:
@@ -2535,7 +2517,6 @@ spec:
                             description: Additional volumes, for your own containers or `template.container.volumeMounts`.
                             type: array
                             items:
-                              description: A volume, as in a pod's spec.
                               type: object
                               properties:
                                 name:
@@ -2561,10 +2542,10 @@ spec:
                     type: object
                     properties:
                       env:
-                        description: Environment variables to add to those set by the operator.
+                        description: Environment variables to add to the operator's, each with value or
+                          valueFrom.
                         type: array
                         items:
-                          description: An environment variable, with either value or valueFrom.
                           type: object
                           properties:
                             name:
@@ -2800,7 +2781,6 @@ spec:
                     description: Log levels of individual loggers.
                     type: array
                     items:
-                      description: Log level of a single logger.
                       type: object
                       properties:
                         name:
@@ -2873,7 +2853,6 @@ spec:
                       during a window. By default, brokers can be restarted at any time.
                     type: array
                     items:
-                      description: A recurring maintenance window, in UTC.
                       type: object
                       properties:
                         days:
@@ -3052,7 +3031,6 @@ spec:
                 description: Conditions of the cluster. Ready, Reconciling and Stalled summarize the others.
                 type: array
                 items:
-                  description: Condition of the resource, as in `metav1.Condition`.
                   type: object
                   properties:
                     type:
@@ -3138,7 +3116,6 @@ spec:
                 description: Images that brokers ran recently, with the feature level that each supports.
                 type: array
                 items:
-                  description: An image that brokers ran recently.
                   type: object
                   properties:
                     image:
@@ -3236,7 +3213,6 @@ spec:
                 description: All nodes of the cluster with their roles.
                 type: array
                 items:
-                  description: A broker or flanking node of the cluster.
                   type: object
                   properties:
                     nodeId:
@@ -3318,7 +3294,6 @@ spec:
                 description: The named pools, including those that are being removed.
                 type: array
                 items:
-                  description: Status of a named pool.
                   type: object
                   properties:
                     name:
@@ -3370,11 +3345,11 @@ spec:
                 type: string
                 maxLength: 253
               singlePointsOfFailure:
-                description: Brokers and racks that the cluster cannot lose now, with the topics that
-                  would stop. The list is empty if there are none, and unset while the answer is not known.
+                description: Brokers, racks and Kubernetes nodes that the cluster cannot lose now, with
+                  the topics that would stop. The list is empty if there are none, and unset while the
+                  answer is not known.
                 type: array
                 items:
-                  description: A broker, rack or Kubernetes node that the cluster cannot lose now.
                   type: object
                   properties:
                     brokers:
@@ -3420,7 +3395,6 @@ spec:
                   without a leader, or if the brokers' version makes no diagnosis.
                 type: array
                 items:
-                  description: Something that is wrong with the cluster.
                   type: object
                   properties:
                     kind:
@@ -3440,7 +3414,6 @@ spec:
                         not help.
                       type: array
                       items:
-                        description: A step that ends a finding.
                         type: object
                         properties:
                           action:
@@ -3490,7 +3463,6 @@ spec:
                     description: Ten newest moves.
                     type: array
                     items:
-                      description: A partition reassignment that the balancer has started or advises.
                       type: object
                       properties:
                         topic:
@@ -3532,7 +3504,6 @@ spec:
                     description: Ten most urgent problems.
                     type: array
                     items:
-                      description: A problem that no move can solve now.
                       type: object
                       properties:
                         message:
@@ -3594,7 +3565,6 @@ spec:
                     description: Brokers that still must be restarted.
                     type: array
                     items:
-                      description: A broker that must be restarted.
                       type: object
                       properties:
                         pod:
@@ -3786,7 +3756,6 @@ spec:
                     description: Backups to choose from, if the choice is unclear.
                     type: array
                     items:
-                      description: The newest backup of one cluster in the store.
                       type: object
                       properties:
                         backup:
@@ -3847,7 +3816,6 @@ spec:
                     description: What retention will delete at `retentionHeldUntil`, largest first.
                     type: array
                     items:
-                      description: The records of one topic that are beyond its retention.
                       type: object
                       properties:
                         topic:
@@ -3911,7 +3879,6 @@ spec:
                 description: Reasons why operations are waiting.
                 type: array
                 items:
-                  description: Reason why an operation is waiting.
                   type: object
                   properties:
                     reason:
@@ -3951,7 +3918,6 @@ spec:
                     description: Status of each processor. The figures are updated about every 30 seconds.
                     type: array
                     items:
-                      description: Status of a processor on all flanking nodes.
                       type: object
                       properties:
                         name:
@@ -4029,7 +3995,6 @@ spec:
                 description: Addresses of each listener.
                 type: array
                 items:
-                  description: Addresses of a listener.
                   type: object
                   properties:
                     name:

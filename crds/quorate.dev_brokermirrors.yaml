@@ -429,7 +429,6 @@ spec:
                 description: 'Conditions of the resource: Ready, Reconciling and Stalled.'
                 type: array
                 items:
-                  description: Condition of the resource, as in `metav1.Condition`.
                   type: object
                   properties:
                     type:

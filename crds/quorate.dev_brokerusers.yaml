@@ -161,7 +161,6 @@ spec:
                   listed here.
                 type: array
                 items:
-                  description: A permission of the user, as in a Kafka ACL.
                   type: object
                   properties:
                     type:
@@ -349,7 +348,6 @@ spec:
                 description: 'Conditions of the resource: Ready, Reconciling and Stalled.'
                 type: array
                 items:
-                  description: Condition of the resource, as in `metav1.Condition`.
                   type: object
                   properties:
                     type:

@@ -134,12 +134,11 @@ spec:
                   maxLength: 1024
                   x-kubernetes-preserve-unknown-fields: true
               schemas:
-                description: Schemas of the topic's keys and values. The operator registers them in this
-                  order, before it applies the settings in `config` that check records. It never deletes
-                  a version. The cluster needs `schemaRegistry.enabled`.
+                description: Schemas of the topic's keys and values, each with either `text` or `configMap`.
+                  The operator registers them in this order, before it applies the settings in `config`
+                  that check records. It never deletes a version. The cluster needs `schemaRegistry.enabled`.
                 type: array
                 items:
-                  description: A schema of the topic's keys or values. Set either `text` or `configMap`.
                   type: object
                   properties:
                     text:
@@ -187,10 +186,9 @@ spec:
                       minLength: 1
                     references:
                       description: The schemas that this schema imports, directly or indirectly, in any
-                        order.
+                        order. Each has one of `text`, `configMap` and `version`.
                       type: array
                       items:
-                        description: A schema that is imported. Set one of `text`, `configMap` and `version`.
                         type: object
                         properties:
                           text:
@@ -274,7 +272,6 @@ spec:
                 description: 'Conditions of the resource: Ready, Reconciling and Stalled.'
                 type: array
                 items:
-                  description: Condition of the resource, as in `metav1.Condition`.
                   type: object
                   properties:
                     type:
@@ -343,7 +340,6 @@ spec:
                 description: The registered versions of the schemas in `spec.schemas`.
                 type: array
                 items:
-                  description: The version in the registry that has a schema of `spec.schemas`.
                   type: object
                   properties:
                     subject:

@@ -127,7 +127,8 @@ class Flanking(Model):
         max_length=8,
         description=(
             "Additional containers in each flanking node's pod, for example Kafka clients. They get"
-            " the environment variables QUORATE_BOOTSTRAP_SERVERS and QUORATE_PROXY_URL."
+            " the environment variables QUORATE_BOOTSTRAP_SERVERS and QUORATE_PROXY_URL, and the"
+            " same defaults as `template.pod.spec.containers`."
         ),
         json_schema_extra=BY_NAME,
     )
@@ -309,7 +310,10 @@ class BrokerClusterSpec(Model):
     pools: list[Pool] = Field(
         default=[],
         max_length=MAX_POOLS,
-        description=("Pools besides the default pool. The operator drains a pool that you remove."),
+        description=(
+            "Pools besides the default pool, from which they inherit none of these fields. The"
+            " operator drains a pool that you remove."
+        ),
         json_schema_extra=LIST_SCHEMA,
     )
     flanking: Flanking = Flanking()

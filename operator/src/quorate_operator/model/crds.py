@@ -186,6 +186,15 @@ def _refer(field: Json, original: Json, text: str) -> None:
             inner["description"] = text
 
 
+def _omit_item_descriptions(node: Json) -> Json:
+    """Removes the description of each list's items, in place. It is the docstring of their model,
+    and repeats the description of the list, which has all that a user needs."""
+    node.get("items", {}).pop("description", None)
+    for field in _list_fields(node).values():
+        _omit_item_descriptions(field)
+    return node
+
+
 def _list_fields(node: Json) -> Json:
     """Returns the fields of an object, or of the objects in a list."""
     fields: Json = node.get("items", node).get("properties", {})
@@ -236,6 +245,8 @@ class Resource:
 
     def _version(self) -> Json:
         selectable = [{"jsonPath": f".{field}"} for field in self.selectable]
+        spec = _omit_item_descriptions(_refer_to_originals(schema_of(self.spec)))
+        status = _omit_item_descriptions(schema_of(self.status))
         return {
             "name": model.VERSION,
             "served": True,
@@ -255,8 +266,8 @@ class Resource:
                         "apiVersion": {"type": "string"},
                         "kind": {"type": "string"},
                         "metadata": {"type": "object"},
-                        "spec": _refer_to_originals(schema_of(self.spec)),
-                        "status": {**schema_of(self.status), "default": UNSEEN},
+                        "spec": spec,
+                        "status": {**status, "default": UNSEEN},
                     },
                     "x-kubernetes-validations": list(self.rules),
                 }

@@ -208,13 +208,19 @@ class AddedPodSpec(Model):
     init_containers: list[AddedContainer] = Field(
         default=[],
         max_length=8,
-        description="Init containers, which run before the broker or flanking node starts.",
+        description=(
+            "Init containers, which run before the broker or flanking node starts. They have the"
+            " same defaults as `containers`."
+        ),
         json_schema_extra=BY_NAME,
     )
     containers: list[AddedContainer] = Field(
         default=[],
         max_length=8,
-        description="Sidecar containers, which run alongside the broker or flanking node.",
+        description=(
+            "Sidecar containers, which run alongside the broker or flanking node. By default, they"
+            " meet the `restricted` Pod Security Standard."
+        ),
         json_schema_extra=BY_NAME,
     )
     volumes: list[AddedVolume] = Field(
@@ -240,7 +246,7 @@ class ContainerTemplate(Model):
     env: list[AddedVariable] = Field(
         default=[],
         max_length=64,
-        description="Environment variables to add to those set by the operator.",
+        description="Environment variables to add to the operator's, each with value or valueFrom.",
         json_schema_extra=BY_NAME,
     )
     volume_mounts: list[Free] = Field(

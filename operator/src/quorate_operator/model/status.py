@@ -455,8 +455,9 @@ class BrokerClusterStatus(Model):
         default=None,
         max_length=MAX_FAILURE_POINTS,
         description=(
-            "Brokers and racks that the cluster cannot lose now, with the topics that would stop."
-            " The list is empty if there are none, and unset while the answer is not known."
+            "Brokers, racks and Kubernetes nodes that the cluster cannot lose now, with the topics"
+            " that would stop. The list is empty if there are none, and unset while the answer is"
+            " not known."
         ),
     )
     findings: list[Finding] | None = Field(

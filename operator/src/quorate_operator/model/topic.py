@@ -99,9 +99,10 @@ class BrokerTopicSpec(Model):
         default=[],
         max_length=MAX_SCHEMAS,
         description=(
-            "Schemas of the topic's keys and values. The operator registers them in this order,"
-            " before it applies the settings in `config` that check records. It never deletes a"
-            " version. The cluster needs `schemaRegistry.enabled`."
+            "Schemas of the topic's keys and values, each with either `text` or `configMap`. The"
+            " operator registers them in this order, before it applies the settings in `config`"
+            " that check records. It never deletes a version. The cluster needs"
+            " `schemaRegistry.enabled`."
         ),
     )
     when_deleted: Literal["Retain", "Delete"] = Field(

@@ -86,7 +86,10 @@ class TopicSchema(SchemaSource):
     references: list[SchemaReference] = Field(
         default=[],
         max_length=MAX_REFERENCES,
-        description="The schemas that this schema imports, directly or indirectly, in any order.",
+        description=(
+            "The schemas that this schema imports, directly or indirectly, in any order. Each has"
+            " one of `text`, `configMap` and `version`."
+        ),
         json_schema_extra=BY_NAME,
     )
 
