@@ -35,6 +35,7 @@ from quorate_broker.core.log.segments.layout import Swap
 from quorate_broker.core.log.split_record import NodeFile
 from quorate_broker.core.log.vote_journal import TermAndVote, Vote
 from quorate_broker.core.metadata import snapshot
+from quorate_broker.core.partition.sequence_resets import Reset
 from quorate_broker.core.partition.transaction_table import (
     AbortedTransaction,
     TransactionalProducer,
@@ -48,6 +49,7 @@ TABLE = pathlib.Path(__file__).with_name("stored_names.txt")
 NAMELESS = "quorate_broker.core.wire."
 """Kafka's messages and batches have their own formats, which hold no names."""
 OTHERS = (
+    Reset,
     SegmentFacts,
     IndexTail,
     Swap,
