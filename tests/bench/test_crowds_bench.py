@@ -78,6 +78,7 @@ def test_a_run_of_some_crowds_is_not_published():
 
 @pytest.mark.full
 @pytest.mark.process
+@pytest.mark.alone
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("name", ["512-python-plain", "kafka-tls"])
 def test_the_quick_form_measures_every_crowd_at_both_sizes(name, tmp_path):

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate_testbed import pages, paths
+from quorate_testbed import demo, pages, paths
 from quorate_testbed.terminal import summarize
 
 CLUSTER = "walk"
@@ -65,6 +65,8 @@ ANSWERED = {"kubectl quorate recover": "yes"}
 """What is typed when such a command asks."""
 IN_A_POD = ("curl", "python")
 """The pages say that these run inside the cluster: here in the pod `client` of the demo."""
+READERS_BINDING = "/bindings/kafka"
+"""A reader mounts the Secret there. The demo's pod has it in a folder with the Secret's name."""
 
 
 @dataclass(slots=True)
@@ -145,7 +147,8 @@ def typed(page: Path) -> Iterator[str]:
 def as_typed(command: str) -> str:
     """Where it runs, and with a terminal that answers where it asks."""
     if command.startswith(IN_A_POD):
-        return f"kubectl exec client -- {command}"
+        in_pod = command.replace(READERS_BINDING, demo.BINDING)
+        return f"kubectl exec client -- sh -c {shlex.quote(in_pod)}"
     for start, answer in ANSWERED.items():
         if command.startswith(start):
             return f"echo {answer} | script -qec {shlex.quote(command)} /dev/null"

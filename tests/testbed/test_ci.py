@@ -200,16 +200,25 @@ def test_a_test_that_still_runs_at_the_end_cleans_up_and_hides_no_failure(
     assert cleaned.exists()
 
 
-def test_a_test_that_ignores_the_interrupt_is_killed(
-    make_part: Callable[[str, str], Part], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("handler", "wait_s"),
+    [("signal.SIG_IGN", CLEAN_UP_S), ("lambda *_: os._exit(1)", 0)],
+    ids=["it is killed", "pytest crashes"],
+)
+def test_an_interrupted_test_does_not_fail_the_run_however_it_ends(
+    handler: str,
+    wait_s: int,
+    make_part: Callable[[str, str], Part],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     started = tmp_path / "started"
     source = (
-        "import os, signal\ndef test_it(): signal.signal(signal.SIGINT, signal.SIG_IGN);"
+        f"import os, signal\ndef test_it(): signal.signal(signal.SIGINT, {handler});"
         f" os.mkdir('{started}'); signal.pause()"
     )
     deadline = Deadline.at(START_S)
-    late_s = deadline.end_s + CLEAN_UP_S
+    late_s = deadline.end_s + wait_s
     monkeypatch.setattr(time, "time", lambda: late_s if started.exists() else START_S - 1)
     assert runner.run([make_part("long", source)], deadline=deadline)
 
@@ -266,10 +275,23 @@ def test_the_parts_that_share_a_cluster_start_one_after_the_other() -> None:
 
 
 def test_of_the_affected_parts_the_long_ones_start_first_and_the_short_ones_take_turns() -> None:
-    queues = list_queues(Track.PROCESSES, EVERY_NAME)
+    queues = list_queues(Track.PROCESSES, EVERY_NAME)[::2]
     long = ("kubernetes-1", "kubernetes-2", "conformance", "processes-1")
     assert {tuple(queue[:4]) for queue in queues} == {long}
     assert {queue[-1] for queue in queues} == set(queues[0]) - set(long)
+
+
+def test_kubernetes_comes_after_the_other_affected_parts_at_every_second_turn() -> None:
+    queues = list_queues(Track.PROCESSES, EVERY_NAME)[1::2]
+    ends = ("conformance", "processes-1", "kubernetes-1", "kubernetes-2")
+    assert {(*queue[:2], *queue[-2:]) for queue in queues} == {ends}
+
+
+@pytest.mark.parametrize(("cores", "awaited"), [(2, {"kubernetes-1", "kubernetes-2"}), (8, set())])
+def test_only_a_large_machine_runs_kubernetes_beside_other_brokers(cores, awaited) -> None:
+    (conformance,) = parts.select(["conformance"], [Tier.ALL])
+    assert {one.label for one in TEST_ALL if conformance.waits_for(one, cores)} == awaited
+    assert {one.label for one in TEST_ALL if one.waits_for(conformance, cores)} == awaited
 
 
 class Repository:

@@ -55,18 +55,22 @@ def arrange(parts: Sequence[Part], is_affected: Callable[[Part], bool], turn: in
     """Returns the parts in the order in which they start. Each track is a queue of its own.
 
     The short affected parts take turns too. Otherwise, the same ones would never run on a slow
-    machine, because most changes can affect every part.
+    machine, because most changes can affect every part. For the same reason, the parts on
+    Kubernetes, which may exclude the others, come after them at every second turn.
     """
     long: list[list[Part]] = []
     short: list[list[Part]] = []
+    deferred: list[list[Part]] = []
     unaffected: list[list[Part]] = []
     for track in Track:
         groups = _groups([part for part in parts if part.track is track])
         affected = [group for group in groups if any(map(is_affected, group))]
-        long += [group for group in affected if group[0].budget_s >= LONG_S]
-        short += _rotate([group for group in affected if group[0].budget_s < LONG_S], turn)
+        deferred += [group for group in affected if group[0].shares_cluster and turn % 2]
+        early = [group for group in affected if group not in deferred]
+        long += [group for group in early if group[0].budget_s >= LONG_S]
+        short += _rotate([group for group in early if group[0].budget_s < LONG_S], turn)
         unaffected += _rotate([group for group in groups if group not in affected], turn)
-    return [part for group in (*long, *short, *unaffected) for part in group]
+    return [part for group in (*long, *short, *deferred, *unaffected) for part in group]
 
 
 def _groups(parts: Sequence[Part]) -> list[list[Part]]:

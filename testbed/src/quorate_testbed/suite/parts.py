@@ -29,6 +29,8 @@ class Track(enum.Enum):
 
 WIDTHS = {Track.SERIAL: 1, Track.PROCESSES: 4, Track.BACKGROUND: 3, Track.ALONE: 1}
 """How many parts of a track run at a time."""
+CORES_FOR_ALL = 8
+"""With fewer cores, the parts that share a cluster run apart from the rest of their track."""
 
 
 class Python(enum.Flag):
@@ -67,6 +69,18 @@ class Part:
     @property
     def label(self) -> str:
         return f"{self.name}-{self.shard}" if self.shard else self.name
+
+    def waits_for(self, earlier: Part, cores: int) -> bool:
+        """Whether this part starts only after a part that was queued earlier has ended.
+
+        Linux shares the cores equally among sessions. Each container has a session of its own,
+        whereas a part has one for all its brokers and clients. Beside Kubernetes on two cores, they
+        get too little CPU time to keep the timeouts of heartbeats and handshakes.
+        """
+        if self.track is Track.ALONE:
+            return earlier.track in (Track.SERIAL, Track.PROCESSES)
+        is_rival = self.track is earlier.track and self.shares_cluster != earlier.shares_cluster
+        return is_rival and cores < CORES_FOR_ALL
 
 
 WITH_FAULTS = (needs.ROOT, needs.CLIENTS, needs.FAULT_TOOLS, needs.EXTENSION)

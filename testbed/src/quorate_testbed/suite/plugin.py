@@ -24,6 +24,9 @@ from quorate_testbed.suite.tiers import Tier
 TEST_FILES = "test_*.py"
 ALLOCATIONS_PER_COLLECTION = 50_000
 """The threshold of the garbage collector. Most objects of a test are freed before it is reached."""
+FIRST_CHECK_SHARE = 0.5
+"""No signal interrupts a test before it has used this share of its time limit."""
+CHECK_EVERY_S = 1
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -110,20 +113,18 @@ def pytest_timeout_set_timer(settings: Any) -> Generator[None, object, object]:
     """Wraps pytest-timeout's handler, to extend the limit by the time spent waiting for a core."""
     result = yield
     fail = signal.getsignal(signal.SIGALRM)
-    started_s, delays = time.monotonic(), process_tree.delays_s()
+    started_s, wait = time.monotonic(), process_tree.WaitForCore()
 
     def check(number: int, frame: FrameType | None) -> None:
         __tracebackhide__ = True
-        now = process_tree.delays_s()
-        waited_s = max((now[pid] - delays.get(pid, 0) for pid in now), default=0)
-        left_s = settings.timeout - (time.monotonic() - started_s - waited_s)
-        if left_s > 1:
-            signal.setitimer(signal.ITIMER_REAL, left_s)
-        elif callable(fail):
+        used_s = time.monotonic() - started_s - wait.update_s()
+        if used_s >= settings.timeout and callable(fail):
+            signal.setitimer(signal.ITIMER_REAL, 0)
             fail(number, frame)
 
     if settings.method == "signal" and callable(fail):
         signal.signal(signal.SIGALRM, check)
+        signal.setitimer(signal.ITIMER_REAL, settings.timeout * FIRST_CHECK_SHARE, CHECK_EVERY_S)
     return result
 
 

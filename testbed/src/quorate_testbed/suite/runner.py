@@ -31,7 +31,6 @@ from quorate_testbed.suite.summary import Result, clock
 from quorate_testbed.suite.tiers import Tier
 
 NO_TESTS = 5  # pytest's exit code when it found nothing to run
-CUT_OFF = (2, -signal.SIGINT, -signal.SIGKILL)  # the exit codes of an interrupted or killed pytest
 FAILURE = re.compile(r"(?:FAILED|ERROR) tests/")
 NICENESS = {Tier.TEST: 5, Tier.ALL: 10, Tier.FULL: 10}
 """The nice values of background parts: weights of 335 and 110, against 1024 for other sessions.
@@ -126,13 +125,12 @@ class Runner:
                 track: stack.enter_context(ThreadPoolExecutor(WIDTHS[track])) for track in Track
             }
             futures: list[Future[Result]] = []
-            foreground: list[Future[Result]] = []
-            for part in sorted(parts, key=lambda part: part.track is Track.ALONE):
-                if part.track is Track.ALONE:
-                    pools[part.track].submit(wait, foreground)
-                futures.append(pools[part.track].submit(self._run_part, part))
-                if part.track in (Track.SERIAL, Track.PROCESSES):
-                    foreground.append(futures[-1])
+            queue = sorted(parts, key=lambda part: part.track is Track.ALONE)
+            cores = os.process_cpu_count() or 1
+            for part in queue:
+                earlier = zip(queue, futures, strict=False)
+                awaited = [future for other, future in earlier if part.waits_for(other, cores)]
+                futures.append(pools[part.track].submit(self._run_part, part, awaited))
             try:
                 while wait(futures, timeout=PROGRESS_S).not_done:
                     running = sorted(self._running.copy().items())
@@ -147,8 +145,11 @@ class Runner:
     def _say(self, line: str) -> None:
         print(f"[{clock(self.elapsed_s):>6}] {line}\n", end="", flush=True)
 
-    def _run_part(self, part: Part) -> Result:
+    def _run_part(self, part: Part, awaited: Sequence[Future[Result]]) -> Result:
+        wait(awaited)
         log = self._folder / part.tier / f"{part.label}.log"
+        if self._stopping.is_set():
+            return Result(part, (), 0, log, not_run="the run was interrupted")
         log.parent.mkdir(parents=True, exist_ok=True)
         log.write_text("")
         log.with_suffix(".tsv").unlink(missing_ok=True)
@@ -196,7 +197,8 @@ class Runner:
         code = self._execute(part, place, (*tests, f"--durations-file={durations}"), log)
         if code == NO_TESTS:
             return failed if part.may_be_empty else [*failed, "no tests"]
-        was_cut_off = code in CUT_OFF and time.time() >= self._deadline.end_s
+        # The exit code of an interrupted pytest depends on what its last test had left open.
+        was_cut_off = time.time() >= self._deadline.end_s
         has_failed = summary.has_failure(durations) if was_cut_off else code != 0
         return [*failed, "pytest"] if has_failed else failed
 

@@ -13,7 +13,7 @@ import random
 from collections.abc import Callable, Mapping
 
 from quorate_testkit.broker.chaos import membership
-from quorate_testkit.broker.chaos.machines import Machines
+from quorate_testkit.broker.chaos.machines import START_S, Machines
 from quorate_testkit.broker.repository import PREVIOUS_RELEASE
 from quorate_testkit.broker.sabotage import Trouble
 
@@ -325,8 +325,8 @@ def mixed_versions(scene: Scene) -> str:
     for node_id in ids:
         codes.append(machines.terminate(node_id))
         machines.start_older(node_id)
-        if not machines.wait_ready(node_id, READY_S):
-            return f"exit codes {codes}; node {node_id} not ready in {READY_S:.0f} s"
+        if not machines.wait_ready(node_id, START_S):
+            return f"exit codes {codes}; node {node_id} not ready in {START_S:.0f} s"
     return f"nodes {ids} of version {PREVIOUS_RELEASE.version}, exit codes {codes}"
 
 
