@@ -4,12 +4,12 @@ go 1.27.0
 
 require (
 	github.com/argoproj/argo-cd/gitops-engine v0.7.1-0.20250908182407-97ad5b59a627
-	github.com/fluxcd/cli-utils v1.5.0
-	github.com/fluxcd/helm-controller/api v1.7.3
-	github.com/fluxcd/kustomize-controller/api v1.10.3
+	github.com/fluxcd/cli-utils v1.5.1
+	github.com/fluxcd/helm-controller/api v1.7.4
+	github.com/fluxcd/kustomize-controller/api v1.10.4
 	github.com/fluxcd/pkg/apis/kustomize v1.25.0
 	github.com/fluxcd/pkg/runtime v0.125.0
-	github.com/fluxcd/source-controller/api v1.10.3
+	github.com/fluxcd/source-controller/api v1.10.4
 	github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring v0.96.0
 	github.com/yuin/gopher-lua v1.1.2
 	k8s.io/apimachinery v0.37.3
