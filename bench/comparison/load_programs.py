@@ -19,6 +19,8 @@ from comparison.cases import JAVA
 from quorate_testkit.broker.kafka import kafka_jars
 
 HERE = pathlib.Path(__file__).parent
+_JAVA_FOLDERS = (HERE, HERE / "everyday", HERE / "restarts")
+"""The other folders have programs of their own, which need other jars."""
 ORDER_S = 300
 """The timeout of an order, in addition to the order's own `seconds`."""
 JVM = ("-Xms512m", "-Xmx512m")
@@ -82,5 +84,6 @@ def _librdkafka() -> list[str]:
 def _java(folder: pathlib.Path, options: Sequence[str]) -> list[str]:
     jars = kafka_jars.fetch()
     compiler = [kafka_jars.program("javac"), "-d", str(folder), "-cp", f"{jars}/*"]
-    subprocess.run([*compiler, *map(str, HERE.rglob("*.java"))], check=True)
+    sources = [file for part in _JAVA_FOLDERS for file in part.glob("*.java")]
+    subprocess.run([*compiler, *map(str, sources)], check=True)
     return [kafka_jars.program("java"), *options, "-cp", f"{folder}:{jars}/*", "Load"]

@@ -26,7 +26,12 @@ def table(charts: Sequence[Chart], one: str, other: str) -> Iterator[str]:
             "" if row[one].overlaps(row[other]) else higher if ratio > 1 else lower
             for row, ratio in zip(rows, ratios, strict=True)
         )
-        span = " to ".join(dict.fromkeys(f"{end(ratios):.2g}" for end in (min, max)))
+        span = " to ".join(dict.fromkeys(_round(end(ratios)) for end in (min, max)))
         anchor = re.sub(r"[^\w -]", "", chart.title.lower()).replace(" ", "-")
         counts = " | ".join(str(ahead[name] or "") for name in (one, "", other))
         yield f"| [{chart.title}](#{anchor}) | {span} × | {counts} |"
+
+
+def _round(ratio: float) -> str:
+    """Returns two significant digits, without an exponent."""
+    return f"{float(f'{ratio:.2g}'):g}"

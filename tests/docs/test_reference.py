@@ -90,7 +90,7 @@ def test_headline_figures_are_those_of_the_reference() -> None:
     lines = "".join(one.read_text("utf-8") for one in FOLDER.glob("benchmarks*.md")).splitlines()
     measured = [set(re.findall(r"[\d.]+", line)) for line in lines]
     assert len(rows) > 2
-    version = section.split()[1]
+    version = re.match(r"Quorate ((?:after )?[\d.]+)", section)[1]
     assert f"compares Quorate {version} with" in (FOLDER / "benchmarks.md").read_text("utf-8")
     for row in rows:
         figures = set(re.findall(r"[\d.]+", row))

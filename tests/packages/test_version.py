@@ -1,5 +1,6 @@
 """The version is set in one place, and `make generate` writes it everywhere else."""
 
+import re
 import shutil
 import subprocess
 
@@ -13,6 +14,8 @@ from quorate_testbed.release import version
 ROOT = paths.REPOSITORY
 SEARCHED = ("*.toml", "*.yaml", "*.yml", "*Dockerfile", "Makefile", "README.md")
 GENERATED_FROM_CHARTS = ("deploy/operator.yaml", "tests")
+MEASURED = re.compile(r"^## Figures\n.*?(?=^## )", re.M | re.S)
+"""The README's figures name the version that was measured."""
 
 
 def test_every_copy_is_current():
@@ -38,8 +41,7 @@ def test_a_new_version_takes_one_edit(tmp_path):
     source.write_text(source.read_text().replace(f'version = "{current}"', 'version = "98.7.6"'))
     version.write_copies(tmp_path)
     texts = {name: (tmp_path / name).read_text() for name in names}
-    measured = f"## Figures\nQuorate {current} "  # changes only with the next benchmark run
-    assert [name for name in names if current in texts[name].replace(measured, "")] == []
+    assert [name for name in names if current in MEASURED.sub("", texts[name])] == []
     assert 'name = "quorate-broker"\nversion = "98.7.6"' in (tmp_path / "uv.lock").read_text()
 
 

@@ -10,6 +10,7 @@ import io
 import itertools
 import json
 import pathlib
+import statistics
 import tempfile
 from collections.abc import Iterator, Sequence
 
@@ -32,6 +33,8 @@ from quorate_testkit.broker.iceberg import programs
 FILE = "tables.json"
 RECORD_BYTES = 500
 RECORDS = 200_000
+BACKLOGS = 3
+"""A merge follows every second or third backlog. A median of single ones would mostly hide it."""
 DIFFERENT_RECORDS = 50_000
 TABLES = 50
 WRITERS = {"Quorate": writers.quorate, "sink": writers.sink}
@@ -106,16 +109,22 @@ def _measure_backlogs(
     ):
         values = itertools.cycle(_register(cluster, topics, records))
         total = 0
-        for number, backlog in enumerate([1, *[count] * (1 + run.rounds)]):
+
+        def catch_up(backlog: int) -> float:
+            nonlocal total
             with programs.paused(writer.pid):
                 _produce(cluster.bootstrap, topics, values, backlog)
                 before_s = writer.cpu_seconds(writer.pid)
             total += backlog
             has_all = functools.partial(_has_rows, writer, topics, total)
             processes.eventually(has_all, f"the rows of {name}", programs.PATIENCE_S, every_s=0.1)
-            cpu_s = writer.cpu_seconds(writer.pid) - before_s
-            if number >= 2:
-                yield cpu_s * 1e6 / (count * tables), usage.tree_peak_bytes(writer.pid) / (1 << 20)
+            return writer.cpu_seconds(writer.pid) - before_s
+
+        catch_up(1)
+        catch_up(count)
+        for _ in range(run.rounds):
+            cpu_s = statistics.mean(catch_up(count) for _ in range(BACKLOGS))
+            yield cpu_s * 1e6 / (count * tables), usage.tree_peak_bytes(writer.pid) / (1 << 20)
 
 
 def measure_one_table(run: Run) -> Rows:
@@ -137,12 +146,12 @@ SECTION = Section(
     costs.PAGE,
     f"""One broker and the two programs share a machine ({{machine}}), and take turns. The records
     are log lines of about {RECORD_BYTES} bytes with five fields, and each topic has
-    {writers.PARTITIONS} partitions. In each round, a program catches up with {RECORDS:,} records,
-    after one such round to warm up. It writes to a local folder, and commits every
-    {writers.COMMIT_INTERVAL_MS // 1000} s. The figures are its CPU time for one record, and its
-    peak resident memory. Quorate's include the writer's schema worker, and its merging of files.
-    The sink has one task, and Connect's default heap (`{" ".join(writers.HEAP)}`). It stores only
-    the values and merges nothing, and a minimal converter reads Avro for it. The
+    {writers.PARTITIONS} partitions. In each round, a program catches up {BACKLOGS} times with
+    {RECORDS:,} records, after one such backlog to warm up. It writes to a local folder, and commits
+    every {writers.COMMIT_INTERVAL_MS // 1000} s. The figures are its CPU time for one record, and
+    its peak resident memory. Quorate's include the writer's schema worker, and its merging of
+    files. The sink has one task, and Connect's default heap (`{" ".join(writers.HEAP)}`). It stores
+    only the values and merges nothing, and a minimal converter reads Avro for it. The
     [results file]({{folder}}/tables.json) contains every measurement.""",
     {
         "one-table": CostCase(
