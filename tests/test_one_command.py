@@ -17,7 +17,7 @@ BROKER = paths.REPOSITORY / "broker/src/quorate_broker"
 OPERATOR = paths.REPOSITORY / "operator/src/quorate_operator"
 PLUGIN_ROUTES = {
     "app.py": {"/v1/partitions", "/v1/partitions/rebalance", "/v1/raft/0/transfer_leadership"},
-    "dashboard.py": {"/v1/status/ready"},
+    "dashboard_tunnel.py": {"/v1/status/ready"},
     "in_pod.py": {"/v1/cluster/health_overview"},
     "recover.py": {"/v1/cluster/uuid"},
     "retired.py": {"/v1/retired"},

@@ -4,13 +4,16 @@ broker's own port as the forwarded port."""
 from __future__ import annotations
 
 import base64
+import collections
 import contextlib
+import http.server
 import json
 import os
 import signal
 import socket
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -129,6 +132,45 @@ def test_the_address_stays_the_same_when_a_broker_or_a_forward_is_lost(tmp_path:
             cluster.kill(1)
             assert process.wait(60) == 1
             assert (tmp_path / "err").read_text().endswith("(NotFound)\n")
+
+
+class LossyForward(http.server.BaseHTTPRequestHandler):
+    """A forwarded port that closes the connection of the first N requests for the path /N."""
+
+    def do_GET(self) -> None:
+        seen = self.server.seen
+        seen[self.command, self.path] += 1
+        lost = self.path.removeprefix("/")
+        if not lost.isdecimal() or seen[self.command, self.path] > int(lost):
+            self.send_response(200)
+            self.end_headers()
+
+    def do_POST(self) -> None:
+        self.do_GET()
+
+
+def test_a_request_without_a_response_is_repeated_only_if_it_changes_nothing(
+    tmp_path: Path,
+) -> None:
+    with (
+        brokers(tmp_path, 1),
+        http.server.ThreadingHTTPServer(("127.0.0.1", 0), LossyForward) as forward,
+        contextlib.ExitStack() as stack,
+    ):
+        forward.seen = collections.Counter()
+        threading.Thread(target=forward.serve_forever, daemon=True).start()
+        stack.callback(forward.shutdown)
+        (tmp_path / "forward-1").write_text(f"Forwarding from 127.0.0.1:{forward.server_port}\n")
+        stack.enter_context(dashboard(tmp_path, "--no-browser"))
+        address = wait_for_text(tmp_path / "out", "/ui/").removesuffix("ui/")
+        browser = stack.enter_context(httpx.Client(base_url=address, trust_env=False, timeout=120))
+
+        assert browser.get("1").status_code == 200
+        for method, path in ("POST", "1"), ("GET", "9"):
+            with pytest.raises(httpx.TransportError):
+                browser.request(method, path)
+        assert forward.seen["POST", "/1"] == 1
+        assert forward.seen["GET", "/9"] == 3
 
 
 def test_with_tls_only_a_certificate_from_the_clusters_ca_is_accepted(tmp_path: Path) -> None:

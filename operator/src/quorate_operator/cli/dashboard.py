@@ -3,20 +3,21 @@
     browser ──HTTP──▶ this process ──HTTP or HTTPS──▶ kubectl port-forward ──▶ a ready broker
 
 `kubectl port-forward` is tied to one pod. This process therefore owns the local port, checks the
-broker's readiness once a second, and connects to another broker when the check fails.
+broker's readiness once a second, and connects to another broker when the check fails. A request
+that the lost connection has left without a response is sent again, unless it may have changed
+something.
 
 A browser trusts neither the cluster's CA nor a broker's certificate for 127.0.0.1, so this process
 verifies the certificate itself. It presents the operator's certificate for requests with the secret
 path that it prints. Users who may not read that certificate sign in on the page.
 
-Read next: `dashboard_key.py`, `talk.py`.
+Read next: `dashboard_tunnel.py`, `dashboard_key.py`, `talk.py`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 import json
 import secrets
 import signal
@@ -24,26 +25,26 @@ import socket
 import ssl
 import threading
 import webbrowser
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Final
 
 import typer
 
 from quorate_operator.cli import leader, talk
 from quorate_operator.cli.dashboard_key import Keys
+from quorate_operator.cli.dashboard_tunnel import Https, Tunnel
 from quorate_operator.cli.port_forward import HOST, ForwardedPort, ForwardFailed, forward
 from quorate_operator.cli.talk import BrokerUnavailable, CommandFailed, Kubectl
 from quorate_operator.clients.certificates import create_context
 from quorate_operator.names import Names
 
 CHECK_INTERVAL_S: Final = 1.0
-CHECK_TIMEOUT_S: Final = 5.0
+WAIT_S: Final = 120.0
+"""A request waits this long for a ready broker. Restarting a pod takes less."""
+MAX_ATTEMPTS: Final = 3
+"""A request is sent at most this often, because it may itself be what ends the connections."""
 KEY_BYTES: Final = 16
 MAX_HEAD_BYTES: Final = 64 * 1024
-CHUNK_BYTES: Final = 64 * 1024
-READINESS_REQUEST: Final = (
-    b"GET /v1/status/ready HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"
-)
 
 
 def run(kubectl: Kubectl, name: str, port: int, *, opens_browser: bool) -> None:
@@ -73,51 +74,6 @@ def run(kubectl: Kubectl, name: str, port: int, *, opens_browser: bool) -> None:
         asyncio.run(relay.serve(listener))
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
-class _Https:
-    """How to verify a broker's certificate through a forwarded port."""
-
-    context: ssl.SSLContext
-    host: str
-    signed_in: ssl.SSLContext
-    """The context with the operator's certificate, if the user may read it."""
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class _Tunnel:
-    """The local port of a running `kubectl port-forward`."""
-
-    port: int
-    https: _Https | None
-
-    async def connect(
-        self, *, signs_in: bool = False
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        if self.https is None:
-            return await asyncio.open_connection(HOST, self.port)
-        context = self.https.signed_in if signs_in else self.https.context
-        return await asyncio.open_connection(
-            HOST, self.port, ssl=context, server_hostname=self.https.host
-        )
-
-    async def check(self) -> None:
-        """Raises BrokerUnavailable unless the broker responds that it is ready."""
-        try:
-            async with asyncio.timeout(CHECK_TIMEOUT_S):
-                reader, writer = await self.connect()
-                with contextlib.closing(writer):
-                    writer.write(READINESS_REQUEST)
-                    status_line = await reader.readline()
-                    await _discard(reader)
-        except ssl.SSLCertVerificationError as error:
-            reason = f"the broker's certificate is not trusted: {error.verify_message}"
-            raise BrokerUnavailable(reason) from None
-        except OSError:
-            raise BrokerUnavailable("the broker does not respond") from None
-        if status_line.split()[1:2] != [b"200"]:
-            raise BrokerUnavailable("the broker is not ready")
-
-
 class _Relay:
     """Accepts connections on the local port, and relays them to one ready broker at a time."""
 
@@ -130,18 +86,51 @@ class _Relay:
         self._keys = keys
         self._announce: Callable[[], None] | None = announce
         self._last_reports: dict[str, str] = {}
+        self._tunnel: Tunnel | None = None
+        self._checked = asyncio.Event()
+        """Wakes the waiting requests whenever `_tunnel` has passed a check."""
 
     async def serve(self, listener: socket.socket) -> None:
-        """Uses the brokers in turn. While no broker is ready, new connections wait in the
-        listener's backlog."""
-        listener.setblocking(False)
+        async with _task_group() as group:
+
+            def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+                group.create_task(self._answer(reader, writer))
+
+            server = await asyncio.start_server(accept, sock=listener, limit=MAX_HEAD_BYTES)
+            with contextlib.closing(server):
+                await self._use_brokers_in_turn()
+
+    async def _use_brokers_in_turn(self) -> None:
         while True:
             for pod in await asyncio.to_thread(self._list_pods):
                 try:
-                    await self._use_broker(listener, pod)
+                    await self._use_broker(pod)
                 except BrokerUnavailable as error:
                     self._report(pod, f"{error}. Looking for a ready broker.")
             await asyncio.sleep(CHECK_INTERVAL_S)
+
+    async def _answer(
+        self, from_browser: asyncio.StreamReader, to_browser: asyncio.StreamWriter
+    ) -> None:
+        """A request can fail before this process has noticed that its tunnel is lost. Each further
+        attempt therefore waits until a tunnel passes a check."""
+        incomplete = (asyncio.IncompleteReadError, asyncio.LimitOverrunError)
+        with contextlib.suppress(OSError, *incomplete), contextlib.closing(to_browser):
+            head = await from_browser.readuntil(b"\r\n\r\n")
+            if redirect := self._keys.redeem(head):
+                to_browser.write(redirect)
+                return
+            request = self._keys.translate(head)
+            tunnel = self._tunnel
+            for _ in range(MAX_ATTEMPTS):
+                async with asyncio.timeout(WAIT_S):
+                    while tunnel is None:
+                        await self._checked.wait()
+                        tunnel = self._tunnel
+                may_repeat = await tunnel.relay(request, from_browser, to_browser)
+                if not may_repeat or from_browser.at_eof() or to_browser.is_closing():
+                    return
+                tunnel = None
 
     def _list_pods(self) -> list[str]:
         """Returns no pods while Kubernetes is unreachable. Raises CommandFailed if the cluster was
@@ -156,9 +145,8 @@ class _Relay:
             return []
         return leader.require_brokers(cluster, self._name)
 
-    async def _use_broker(self, listener: socket.socket, pod: str) -> None:
-        """Relays connections until the broker fails, then closes them and raises
-        BrokerUnavailable."""
+    async def _use_broker(self, pod: str) -> None:
+        """Keeps a tunnel open until the broker fails, and then raises BrokerUnavailable."""
         https = await asyncio.to_thread(self._find_https, pod)
         async with contextlib.AsyncExitStack() as stack:
             arguments = self._kubectl.forward_arguments(self._namespace, pod)
@@ -166,23 +154,29 @@ class _Relay:
                 port = await stack.enter_async_context(forward(arguments))
             except ForwardFailed as error:
                 raise talk.classify(str(error)) from None
-            tunnel = _Tunnel(port.number, https)
+            tunnel = Tunnel(port.number, https)
             await tunnel.check()
             self._report(pod, "connected")
             if self._announce is not None:
                 self._announce()
                 self._announce = None
             try:
-                async with asyncio.TaskGroup() as group:
+                async with _task_group() as group:
                     group.create_task(_fail_when_lost(port))
-                    group.create_task(_keep_checking(tunnel))
-                    while True:
-                        client, _ = await asyncio.get_running_loop().sock_accept(listener)
-                        group.create_task(_relay_request(client, tunnel, self._keys))
-            except ExceptionGroup as failures:
-                raise failures.exceptions[0] from None
+                    await self._keep_checking(tunnel)
+            finally:
+                self._tunnel = None
 
-    def _find_https(self, pod: str) -> _Https | None:
+    async def _keep_checking(self, tunnel: Tunnel) -> None:
+        """Offers a tunnel that has just passed a check to the requests, until it fails one."""
+        self._tunnel = tunnel
+        while True:
+            self._checked.set()
+            self._checked.clear()
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            await tunnel.check()
+
+    def _find_https(self, pod: str) -> Https | None:
         """Reads the CA each time, because the CA may be replaced while the command runs."""
         names = self._kubectl.find_tls(self._namespace, pod)
         if names is None:
@@ -195,7 +189,7 @@ class _Relay:
             raise talk.classify(
                 f"cannot read the cluster's CA from ConfigMap {names.trusted_ca}: {error}"
             ) from None
-        return _Https(context, names.pod_host(pod), self._sign_in(names) or context)
+        return Https(context, names.pod_host(pod), self._sign_in(names) or context)
 
     def _sign_in(self, names: Names) -> ssl.SSLContext | None:
         try:
@@ -217,36 +211,11 @@ async def _fail_when_lost(port: ForwardedPort) -> None:
     raise BrokerUnavailable("kubectl port-forward lost its connection")
 
 
-async def _discard(reader: asyncio.StreamReader) -> None:
-    while await reader.read(CHUNK_BYTES):
-        pass
-
-
-async def _keep_checking(tunnel: _Tunnel) -> None:
-    while True:
-        await asyncio.sleep(CHECK_INTERVAL_S)
-        await tunnel.check()
-
-
-async def _relay_request(client: socket.socket, tunnel: _Tunnel, keys: Keys) -> None:
-    incomplete = (asyncio.IncompleteReadError, asyncio.LimitOverrunError)
-    with contextlib.suppress(OSError, *incomplete), contextlib.ExitStack() as stack:
-        from_browser, to_browser = await asyncio.open_connection(sock=client, limit=MAX_HEAD_BYTES)
-        stack.callback(to_browser.close)
-        head = await from_browser.readuntil(b"\r\n\r\n")
-        if redirect := keys.redeem(head):
-            to_browser.write(redirect)
-            return
-        request = keys.translate(head)
-        from_broker, to_broker = await tunnel.connect(signs_in=request.has_key)
-        stack.callback(to_broker.close)
-        to_broker.write(request.head)
-        await asyncio.gather(_copy(from_browser, to_broker), _copy(from_broker, to_browser))
-
-
-async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
-    """Copies until the source ends. Closing the target also ends the opposite direction."""
-    with contextlib.suppress(OSError), contextlib.closing(target):
-        while data := await source.read(CHUNK_BYTES):
-            target.write(data)
-            await target.drain()
+@contextlib.asynccontextmanager
+async def _task_group() -> AsyncIterator[asyncio.TaskGroup]:
+    """A task group that raises its first error by itself."""
+    try:
+        async with asyncio.TaskGroup() as group:
+            yield group
+    except ExceptionGroup as failures:
+        raise failures.exceptions[0] from None

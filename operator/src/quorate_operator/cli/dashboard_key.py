@@ -20,6 +20,11 @@ class Request(NamedTuple):
     head: bytes
     has_key: bool
 
+    @property
+    def is_safe(self) -> bool:
+        """Whether the method only reads (RFC 9110)."""
+        return self.head.startswith((b"GET ", b"HEAD "))
+
 
 class Keys:
     """The key and the ticket of one run of the command."""
