@@ -30,6 +30,9 @@ from quorate_broker.shared.pacing import Pacer
 BOUNDED = (layout.PARTITION, layout.OFFSET, layout.TIMESTAMP)
 ROW_GROUP_BYTES = 8 << 20
 """The size of a row group before its compression. A reader or a writer holds one at a time."""
+DICTIONARY_BYTES = 128 << 10
+"""Each row group tries a dictionary for each column, and gives it up at this size. Arrow's default
+of 1 MiB would hash an eighth of all values that never repeat."""
 TAIL_BYTES = 256 << 10
 """A file's last bytes are read first. They hold most footers, or all of a small file."""
 
@@ -57,7 +60,11 @@ class FileWriter:
         self._arrow_schema = arrow.schema_to_pyarrow(schema)
         self._content = io.BytesIO()
         self._writer = pq.ParquetWriter(
-            self._content, self._arrow_schema, compression="zstd", store_decimal_as_integer=True
+            self._content,
+            self._arrow_schema,
+            compression="zstd",
+            dictionary_pagesize_limit=DICTIONARY_BYTES,
+            store_decimal_as_integer=True,
         )
         self._rows = 0
         self._nulls = {
