@@ -30,13 +30,11 @@ class Client:
         self.more = more
         self.epoch = 0
         self.owned: frozenset[Partition] = frozenset()
-        self.repeats_all = True
-        """Whether the next heartbeat has all fields, as on joining."""
 
     def request(self, **more: Any) -> ConsumerHeartbeat:
         """Builds the next heartbeat. Like librdkafka's, it is short even after a lost response."""
         fields: dict[str, Any] = {"owned": self.owned}
-        if self.repeats_all or self.epoch == 0:
+        if self.epoch == 0:
             fields |= {"topics": self.topics, "rebalance_timeout_ms": REBALANCE_MS, **self.more}
         elif "instance_id" in self.more:
             fields["instance_id"] = self.more["instance_id"]
@@ -54,7 +52,6 @@ class Client:
             return None
         if response_is_lost:
             return None
-        self.repeats_all = False
         self.epoch = reply.epoch
         if reply.assigned is not None:
             self.owned = reply.assigned
