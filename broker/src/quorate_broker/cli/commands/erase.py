@@ -44,8 +44,8 @@ _NO_DEADLINE_MS = 2**63 - 1
 """This is the default of max.compaction.lag.ms."""
 _UPGRADING = "The cluster does not record the copies of topics until its upgrade has finished."
 _UNSEARCHED = (
-    "Backups, deleted topics and brokers that are down keep their values, and were not searched. "
-    "To see where the key still exists, run this command with --check."
+    "Backups, deleted topics, disabled tables and brokers that are down keep their values, and "
+    "were not searched. To see where the key still exists, run this command with --check."
 )
 _HIDDEN_COPIES = (
     "The topics have copies that you may not see, or more than the cluster records: ask for the "
