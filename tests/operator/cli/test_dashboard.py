@@ -141,9 +141,11 @@ class LossyForward(http.server.BaseHTTPRequestHandler):
         seen = self.server.seen
         seen[self.command, self.path] += 1
         lost = self.path.removeprefix("/")
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
         if not lost.isdecimal() or seen[self.command, self.path] > int(lost):
-            self.send_response(200)
+            self.send_response(200 if self.server.is_ready else 503)
             self.end_headers()
+            self.wfile.write(body)
 
     def do_POST(self) -> None:
         self.do_GET()
@@ -158,6 +160,7 @@ def test_a_request_without_a_response_is_repeated_only_if_it_changes_nothing(
         contextlib.ExitStack() as stack,
     ):
         forward.seen = collections.Counter()
+        forward.is_ready = True
         threading.Thread(target=forward.serve_forever, daemon=True).start()
         stack.callback(forward.shutdown)
         (tmp_path / "forward-1").write_text(f"Forwarding from 127.0.0.1:{forward.server_port}\n")
@@ -166,11 +169,19 @@ def test_a_request_without_a_response_is_repeated_only_if_it_changes_nothing(
         browser = stack.enter_context(httpx.Client(base_url=address, trust_env=False, timeout=120))
 
         assert browser.get("1").status_code == 200
-        for method, path in ("POST", "1"), ("GET", "9"):
-            with pytest.raises(httpx.TransportError):
-                browser.request(method, path)
+        with pytest.raises(httpx.TransportError):
+            browser.post("1")
         assert forward.seen["POST", "/1"] == 1
+        assert "kubectl quorate status" in browser.get("9").json()["message"]
         assert forward.seen["GET", "/9"] == 3
+
+        forward.is_ready = False
+        wait_for_text(tmp_path / "err", "the broker is not ready")
+        with pytest.raises(httpx.TimeoutException):
+            browser.post("abandoned", content=b"{}", timeout=httpx.Timeout(120, read=0.1))
+        forward.is_ready = True
+        assert browser.post("awaited", content=b"{}").text == "{}"
+        assert forward.seen["POST", "/abandoned"] == 0
 
 
 def test_with_tls_only_a_certificate_from_the_clusters_ca_is_accepted(tmp_path: Path) -> None:

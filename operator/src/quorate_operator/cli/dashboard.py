@@ -40,9 +40,14 @@ from quorate_operator.names import Names
 
 CHECK_INTERVAL_S: Final = 1.0
 WAIT_S: Final = 120.0
-"""A request waits this long for a ready broker. Restarting a pod takes less."""
+"""Each attempt waits this long for a ready broker. Restarting a pod takes less."""
 MAX_ATTEMPTS: Final = 3
-"""A request is sent at most this often, because it may itself be what ends the connections."""
+"""The attempts are limited, because a request may be the cause of its own lost connection."""
+UNAVAILABLE: Final = (
+    b"HTTP/1.1 503 Service Unavailable\r\n"
+    b"Content-Type: application/json\r\nConnection: close\r\n\r\n"
+    b'{"code": 503, "message": "no broker has answered: run `kubectl quorate status`"}'
+)
 KEY_BYTES: Final = 16
 MAX_HEAD_BYTES: Final = 64 * 1024
 
@@ -112,8 +117,7 @@ class _Relay:
     async def _answer(
         self, from_browser: asyncio.StreamReader, to_browser: asyncio.StreamWriter
     ) -> None:
-        """A request can fail before this process has noticed that its tunnel is lost. Each further
-        attempt therefore waits until a tunnel passes a check."""
+        """Serves the one request of a browser's connection."""
         incomplete = (asyncio.IncompleteReadError, asyncio.LimitOverrunError)
         with contextlib.suppress(OSError, *incomplete), contextlib.closing(to_browser):
             head = await from_browser.readuntil(b"\r\n\r\n")
@@ -121,16 +125,24 @@ class _Relay:
                 to_browser.write(redirect)
                 return
             request = self._keys.translate(head)
-            tunnel = self._tunnel
-            for _ in range(MAX_ATTEMPTS):
-                async with asyncio.timeout(WAIT_S):
-                    while tunnel is None:
-                        await self._checked.wait()
-                        tunnel = self._tunnel
-                may_repeat = await tunnel.relay(request, from_browser, to_browser)
-                if not may_repeat or from_browser.at_eof() or to_browser.is_closing():
+            body = await from_browser.readexactly(request.short_body_bytes)
+            request = request._replace(short_body=body)
+            for attempt in range(MAX_ATTEMPTS):
+                # A request can fail before this process has noticed that its tunnel is lost.
+                if attempt or self._tunnel is None:
+                    await self._wait_for_check()
+                if from_browser.at_eof() or to_browser.is_closing():
+                    return  # whoever has given up must not cause a change later
+                if self._tunnel is None:
+                    break
+                if not await self._tunnel.relay(request, from_browser, to_browser):
                     return
-                tunnel = None
+            to_browser.write(UNAVAILABLE)
+
+    async def _wait_for_check(self) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(WAIT_S):
+                await self._checked.wait()
 
     def _list_pods(self) -> list[str]:
         """Returns no pods while Kubernetes is unreachable. Raises CommandFailed if the cluster was

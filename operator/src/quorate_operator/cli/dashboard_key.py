@@ -11,7 +11,11 @@ This module does no I/O. Read next: `dashboard.py`.
 from __future__ import annotations
 
 import hmac
-from typing import NamedTuple
+import re
+from typing import Final, NamedTuple
+
+_SHORT_LENGTH: Final = re.compile(rb"\r\ncontent-length: *(\d{1,4}) *\r\n", re.IGNORECASE)
+"""A body below 10,000 bytes fits into one TLS record together with a usual head."""
 
 
 class Request(NamedTuple):
@@ -19,11 +23,17 @@ class Request(NamedTuple):
 
     head: bytes
     has_key: bool
+    short_body: bytes = b""
 
     @property
-    def is_safe(self) -> bool:
-        """Whether the method only reads (RFC 9110)."""
+    def only_reads(self) -> bool:
         return self.head.startswith((b"GET ", b"HEAD "))
+
+    @property
+    def short_body_bytes(self) -> int:
+        """The length of the body if it is short and follows the head unasked, or else 0."""
+        length = _SHORT_LENGTH.search(self.head)
+        return int(length[1]) if length and b"\r\nexpect:" not in self.head.lower() else 0
 
 
 class Keys:

@@ -1,8 +1,9 @@
 """Connections to a broker's Admin API through a running `kubectl port-forward`.
 
-kubectl ends with all its connections if the pod resets one of them. The pod's kernel does that if
-bytes arrive while the broker closes a connection, and the closing alert of TLS is such bytes. This
-module therefore ends every connection without that alert. Read next: `dashboard.py`.
+kubectl exits if the pod resets one of its connections. The pod's kernel resets a connection that
+the broker closes with unread bytes. This module therefore never sends the closing alert of TLS
+(`close_notify`), and it sends a short body in one write with its head, because the broker may
+respond without reading it. Read next: `dashboard.py`.
 """
 
 from __future__ import annotations
@@ -61,16 +62,16 @@ class Tunnel:
     async def relay(
         self, request: Request, from_browser: asyncio.StreamReader, to_browser: asyncio.StreamWriter
     ) -> bool:
-        """Passes on a request with its body, and the response. Returns whether the browser has got
-        nothing, and the request can be sent again without changing anything twice."""
+        """Passes on a request with its body, and the response. Returns True if the request may be
+        sent again: no response has arrived, and the request only reads or was never sent."""
         may_repeat = True
         with contextlib.suppress(OSError):
             async with (
                 self._connect(signs_in=request.has_key) as (from_broker, to_broker),
                 asyncio.TaskGroup() as group,
             ):
-                may_repeat = request.is_safe
-                to_broker.write(request.head)
+                may_repeat = request.only_reads
+                to_broker.write(request.head + request.short_body)
                 upload = group.create_task(_upload(from_browser, to_broker))
                 if await _copy(from_broker, to_browser):
                     may_repeat = False
@@ -81,24 +82,21 @@ class Tunnel:
     async def _connect(
         self, *, signs_in: bool = False
     ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-        context = host = None
-        if self.https is not None:
-            context = self.https.signed_in if signs_in else self.https.context
-            host = self.https.host
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader()
-        transport, protocol = await loop.create_connection(
-            lambda: _WithoutAlert(reader), HOST, self.port, ssl=context, server_hostname=host
-        )
-        writer = asyncio.StreamWriter(transport, protocol, reader, loop)
+        tcp, protocol = await loop.create_connection(lambda: _WithoutAlert(reader), HOST, self.port)
+        writer = asyncio.StreamWriter(tcp, protocol, reader, loop)
         try:
+            if self.https is not None:
+                context = self.https.signed_in if signs_in else self.https.context
+                await writer.start_tls(context, server_hostname=self.https.host)
             yield reader, writer
         finally:
-            transport.abort()
+            writer.transport.abort()
 
 
 class _WithoutAlert(asyncio.StreamReaderProtocol):
-    """Keeps asyncio from answering the broker's closing alert with its own."""
+    """Closes the TCP connection before asyncio answers the broker's closing alert with its own."""
 
     @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -113,7 +111,7 @@ class _WithoutAlert(asyncio.StreamReaderProtocol):
 
 
 async def _upload(from_browser: asyncio.StreamReader, to_broker: asyncio.StreamWriter) -> None:
-    """Copies a request's body. A browser that hangs up also ends the response."""
+    """Copies a long body. A browser that hangs up also ends the response."""
     await _copy(from_browser, to_broker)
     to_broker.transport.abort()
 
