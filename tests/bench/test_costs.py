@@ -100,7 +100,12 @@ def test_options_of_another_kind_are_refused(line, capsys):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     ("kind", "name"),
-    [(kind, name) for kind, one in page.SECTIONS.items() if kind != CROWDS for name in one.cases],
+    [
+        pytest.param(kind, name, marks=[pytest.mark.alone] if name == "full-link" else [])
+        for kind, one in page.SECTIONS.items()
+        if kind != CROWDS
+        for name in one.cases
+    ],
 )
 def test_the_quick_form_of_a_case_fills_its_table(kind, name, tmp_path):
     file = tmp_path / "results.json"

@@ -294,6 +294,12 @@ def test_only_a_large_machine_runs_kubernetes_beside_other_brokers(cores, awaite
     assert {one.label for one in TEST_ALL if one.waits_for(conformance, cores)} == awaited
 
 
+@pytest.mark.parametrize(("cores", "waits"), [(2, True), (8, False)])
+def test_the_long_tests_also_keep_kubernetes_apart_on_a_small_machine(cores, waits) -> None:
+    guides, conformance = parts.select(["guides", "conformance"], [Tier.FULL])
+    assert conformance.waits_for(guides, cores) == waits
+
+
 class Repository:
     """A git repository that stands in for the project's."""
 

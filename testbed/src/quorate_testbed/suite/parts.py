@@ -30,7 +30,7 @@ class Track(enum.Enum):
 WIDTHS = {Track.SERIAL: 1, Track.PROCESSES: 4, Track.BACKGROUND: 3, Track.ALONE: 1}
 """How many parts of a track run at a time."""
 CORES_FOR_ALL = 8
-"""With fewer cores, the parts that share a cluster run apart from the rest of their track."""
+"""With fewer cores, the parts on Kubernetes run apart from other parts with brokers."""
 
 
 class Python(enum.Flag):
@@ -79,7 +79,10 @@ class Part:
         """
         if self.track is Track.ALONE:
             return earlier.track in (Track.SERIAL, Track.PROCESSES)
-        is_rival = self.track is earlier.track and self.shares_cluster != earlier.shares_cluster
+        if self.tier is Tier.FULL:  # its serial track has only parts on Kubernetes
+            is_rival = (earlier.track, self.track) == (Track.SERIAL, Track.PROCESSES)
+        else:
+            is_rival = self.track is earlier.track and self.shares_cluster != earlier.shares_cluster
         return is_rival and cores < CORES_FOR_ALL
 
 
@@ -219,10 +222,11 @@ PARTS = (
     _oldest(Tier.ALL, 2, Track.SERIAL, 40),
     *_area("guides", Tier.FULL, Track.SERIAL, 20),
     *_area("conformance", Tier.FULL, Track.PROCESSES, 45),
-    *_area("chaos", Tier.FULL, Track.PROCESSES, 25, 25),
     *_area("processes", Tier.FULL, Track.PROCESSES, 25, 25, 25),
     *_area("packages", Tier.FULL, Track.PROCESSES, 45),
     *_area("availability", Tier.FULL, Track.ALONE, 15),
+    # These tests limit the time of each recovery, and must reach every kind of fault in their time.
+    *_area("chaos", Tier.FULL, Track.ALONE, 25, 25),
     # These tests drain nodes, stop the API server, and set limits on how long clients wait.
     *_area("kubernetes", Tier.FULL, Track.ALONE, 85),
     _oldest(Tier.FULL, 3, Track.ALONE, 85),
