@@ -125,6 +125,12 @@ def test_too_few_replicas_in_sync_are_too_few_over_http(cluster: Cluster) -> Non
     finally:
         cluster.signal(other, signal.SIGCONT)
 
+    def accepted() -> bool:
+        (answer,) = post(cluster, leader, topic, {"value": 3})
+        return not answer.get("error_code")
+
+    eventually(accepted, "the replica is in sync again, also for the next test", 120)
+
 
 # ------------------------------------------------------------------------ what cannot be read
 
