@@ -14,9 +14,10 @@ import kopf
 import pytest
 from kubernetes.aio import client
 
-from quorate_operator.__main__ import first_exception, main
+from quorate_operator.__main__ import main
 from quorate_operator.clients import access
 from quorate_operator.clients.kube import Conflict, Kube, KubeError, Preconditions
+from quorate_operator.exception_groups import first_exception
 from quorate_operator.names import Key
 from quorate_operator.plan import quantity
 from quorate_operator.runtime import health

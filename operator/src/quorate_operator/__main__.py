@@ -35,6 +35,7 @@ from quorate_operator.clients.admin import HttpAdmin
 from quorate_operator.clients.brokers import Brokers
 from quorate_operator.clients.kube import Kube, KubeError
 from quorate_operator.clock import Clock, SystemClock
+from quorate_operator.exception_groups import first_exception
 from quorate_operator.metrics import ACTIVE
 from quorate_operator.runtime import health, passes
 from quorate_operator.runtime.budget import Budget
@@ -83,13 +84,6 @@ def main() -> None:
         sys.exit(1)
     except* (NoAccess, PortTaken) as errors:
         _exit_with_error(first_exception(errors))
-
-
-def first_exception(error: BaseException) -> BaseException:
-    """Returns the first exception inside nested exception groups."""
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
-    return error
 
 
 def _exit_with_error(why: BaseException) -> NoReturn:

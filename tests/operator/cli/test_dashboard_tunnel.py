@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate_operator.cli.dashboard_tunnel import Https, Tunnel
+from quorate_operator.cli.dashboard_tunnel import Tunnel, TunnelTls
 from quorate_testkit.broker.certificates import Authority
 
 
@@ -29,6 +29,6 @@ def test_the_brokers_closing_alert_gets_no_answer(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
         listener.settimeout(60)
         responded = threads.submit(respond)
-        asyncio.run(Tunnel(listener.getsockname()[1], Https(client, "broker", client)).check())
+        asyncio.run(Tunnel(listener.getsockname()[1], TunnelTls(client, "broker", client)).check())
         with pytest.raises(ssl.SSLEOFError):
             responded.result()

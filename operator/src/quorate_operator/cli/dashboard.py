@@ -32,10 +32,11 @@ import typer
 
 from quorate_operator.cli import leader, talk
 from quorate_operator.cli.dashboard_key import Keys
-from quorate_operator.cli.dashboard_tunnel import Https, Tunnel
+from quorate_operator.cli.dashboard_tunnel import Tunnel, TunnelTls
 from quorate_operator.cli.port_forward import HOST, ForwardedPort, ForwardFailed, forward
 from quorate_operator.cli.talk import BrokerUnavailable, CommandFailed, Kubectl
 from quorate_operator.clients.certificates import create_context
+from quorate_operator.exception_groups import first_exception
 from quorate_operator.names import Names
 
 CHECK_INTERVAL_S: Final = 1.0
@@ -188,7 +189,7 @@ class _Relay:
             await asyncio.sleep(CHECK_INTERVAL_S)
             await tunnel.check()
 
-    def _find_https(self, pod: str) -> Https | None:
+    def _find_https(self, pod: str) -> TunnelTls | None:
         """Reads the CA each time, because the CA may be replaced while the command runs."""
         names = self._kubectl.find_tls(self._namespace, pod)
         if names is None:
@@ -201,7 +202,7 @@ class _Relay:
             raise talk.classify(
                 f"cannot read the cluster's CA from ConfigMap {names.trusted_ca}: {error}"
             ) from None
-        return Https(context, names.pod_host(pod), self._sign_in(names) or context)
+        return TunnelTls(context, names.pod_host(pod), self._sign_in(names) or context)
 
     def _sign_in(self, names: Names) -> ssl.SSLContext | None:
         try:
@@ -230,4 +231,4 @@ async def _task_group() -> AsyncIterator[asyncio.TaskGroup]:
         async with asyncio.TaskGroup() as group:
             yield group
     except ExceptionGroup as failures:
-        raise failures.exceptions[0] from None
+        raise first_exception(failures) from None

@@ -27,7 +27,7 @@ READINESS_REQUEST: Final = (
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Https:
+class TunnelTls:
     """How to verify a broker's certificate through a forwarded port."""
 
     context: ssl.SSLContext
@@ -41,7 +41,7 @@ class Tunnel:
     """The local port of a running `kubectl port-forward`."""
 
     port: int
-    https: Https | None
+    https: TunnelTls | None
 
     async def check(self) -> None:
         """Raises BrokerUnavailable unless the broker responds that it is ready."""

@@ -7,6 +7,7 @@ import traceback
 from typing import Final
 
 from quorate_operator.clients.kube import KubeError
+from quorate_operator.exception_groups import first_exception
 
 TIME_LIMIT_S: Final = 540.0
 """The time limit of a reconcile pass. It is shorter than the timeout in `workers.py`, to leave time
@@ -20,8 +21,7 @@ def describe(error: BaseException) -> str:
 
     The text of an unexpected exception is left out, since it may quote a Secret.
     """
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
+    error = first_exception(error)
     if isinstance(error, KubeError):
         if not error.final or error.leaving:
             return ""
