@@ -38,6 +38,7 @@ _SMALL_BYTES = 4 << 10
 _VARINT_BYTES = 10
 _STEP_SKIPPED = 2_000
 _STEP_HEADERS = 500
+"""A record can have millions of headers, so a reader pauses after this many."""
 
 type _Paused[T] = Generator[None, None, T]
 """Work that yields after each chunk that it has consumed."""

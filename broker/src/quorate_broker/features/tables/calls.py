@@ -61,7 +61,7 @@ class Load(msgspec.Struct, frozen=True, tag="load"):
 
 
 class Move(msgspec.Struct, frozen=True, tag="move"):
-    """Asks to move a pointer that is at `expected`. If `pointer` is None, it is removed."""
+    """This request moves a pointer that is at `expected`, or removes it if `pointer` is None."""
 
     topic_id: str
     expected: str
@@ -71,7 +71,7 @@ class Move(msgspec.Struct, frozen=True, tag="move"):
 
 
 class Note(msgspec.Struct, frozen=True, tag="note"):
-    """Asks to store a writer's report."""
+    """This request stores a writer's report."""
 
     report: WriterReport
     enabled: dict[str, str]

@@ -31,6 +31,7 @@ _FIELD_BYTES = 4
 _EXACT_INTEGERS = float(1 << 53)
 _NEGATIVE_ZERO = -(1 << 63)
 _CACHED_SHAPES = 16
+"""Producers can register any number of schemas, so only the latest ones keep their parsers."""
 
 
 def decode(payloads: Sequence[bytes], shape: Shape) -> arrays.Bulk | None:
