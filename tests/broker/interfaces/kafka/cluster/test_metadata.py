@@ -110,6 +110,19 @@ class TestBrokers:
         node.controller_id = -1
         assert described(node).controller_id == -1
 
+    def test_librdkafka_gets_a_controller_during_an_election(self) -> None:
+        """It would not ask again, unless the broker is cut off and closes the connection."""
+        node = StubNode(brokers=3)
+        node.controller_id = -1
+
+        def find_controller() -> int:
+            response = asked(node, metadata.MetadataRequest(), 12, software="librdkafka 2.16.1")
+            return response.controller_id
+
+        assert find_controller() == 1
+        node.live_brokers = frozenset({1})
+        assert find_controller() == -1
+
     def test_describe_cluster_returns_the_same(self) -> None:
         node = StubNode(brokers=2)
         request = describe_cluster.DescribeClusterRequest(

@@ -71,15 +71,21 @@ def is_cut_off(context: Context, image: Image) -> bool:
     return 2 * len(live & voters) <= len(voters)
 
 
-def controller(context: Context, reachable_ids: frozenset[int]) -> int:
+def controller(context: Context, call: Call, reachable_ids: frozenset[int]) -> int:
     """Return the broker id to report as the controller. Clients send admin requests there.
 
     The result is the cluster leader if clients can reach it. Otherwise the result is this broker,
     because any broker can forward admin requests. While there is no cluster leader, the result is
-    -1, which makes clients wait before they create topics.
+    -1, which makes clients ask again.
+
+    librdkafka asks again only when a connection opens or closes, so it would wait until its request
+    times out. It therefore gets a broker that waits for the election on its behalf. Only a broker
+    that is cut off gives it -1, because that broker closes the connection.
     """
     if context.controller_id in reachable_ids:
         return context.controller_id
     if context.controller_id >= 0 and context.me in reachable_ids:
         return context.me
+    if is_librdkafka(call.software) and not is_cut_off(context, context.image):
+        return min(reachable_ids, default=-1)
     return -1

@@ -34,7 +34,7 @@ def handle(
         error_code=0,
         cluster_id=image.cluster_id,
         controller_id=brokers.controller(
-            context, frozenset(broker.node_id for broker, _ in reachable)
+            context, call, frozenset(broker.node_id for broker, _ in reachable)
         ),
         brokers=[_broker(*one, is_fenced=False) for one in reachable],
     )

@@ -204,7 +204,7 @@ def _response(
             for broker, endpoint in brokers.listed(context, image, call)
         ],
         cluster_id=image.cluster_id or None,
-        controller_id=brokers.controller(context, ids),
+        controller_id=brokers.controller(context, call, ids),
         topics=topics,
     )
     if request.include_cluster_authorized_operations:
