@@ -239,6 +239,13 @@ def test_an_element_without_an_end_does_not_swallow_the_rest_of_its_array(
     assert proxy.values == values
 
 
+@pytest.mark.parametrize("kind", [NDJSON, JSON])
+def test_concatenated_files_may_each_have_a_byte_order_mark(proxy: Proxy, kind: str) -> None:
+    body = '\ufeff{"k":"a"}\r\n\ufeff{"k":"b"}\r\n'.encode()
+    assert proxy.post(body, kind, "/records?key_field=k").json() == {"stored": 2}
+    assert proxy.records == [ProxyRecord(b"a", b'{"k":"a"}'), ProxyRecord(b"b", b'{"k":"b"}')]
+
+
 def test_an_array_of_otlp_requests_is_split(proxy: Proxy) -> None:
     body = b"[%b,{},%b]" % (OTLP % b"1,2", OTLP % b"3")
     assert proxy.post(body, JSON, "/records?split=otlp_logs").json() == {"stored": 3}

@@ -40,14 +40,15 @@ def judge_text(value: bytes) -> ProxyRecord:
 
 def judge_json(value: bytes) -> ProxyRecord:
     """Return a record with the compact form of valid JSON, or else with the value as it is."""
+    text = value.removeprefix(codecs.BOM_UTF8)  # concatenated files have a byte order mark each
     try:
-        if not value.isascii():
-            value.decode()
-        return ProxyRecord(None, json_values.compact(value))
+        if not text.isascii():
+            text.decode()
+        return ProxyRecord(None, json_values.compact(text))
     except UnicodeDecodeError:
         return judge_text(value)
     except ValueError as error:
-        description = json_text.explain(str(error), value)
+        description = json_text.explain(str(error), text)
         return mark(ProxyRecord(None, value), Reason.INVALID_JSON, description)
 
 
