@@ -37,6 +37,7 @@ async def list_names(site: Site, line: str) -> list[str]:
 async def test_no_topic_changes_unless_the_change_is_valid_for_all(site: Site) -> None:
     assert await list_names(site, "topics create a b a -p 2") == ["a", "b"]
     assert "topic 'b'" in (await run(site, "topics create c b", 1)).err
+    assert "'d.e' differs" in (await run(site, "topics create c d.e d_e", 1)).err
     await run(site, "topics create c -p 4 -c retention.bytes=100MiB")
     assert site.image.topics["c"].config == {"retention.bytes": "104857600"}
     await run(site, "topics alter a c -p 3", 1)

@@ -52,6 +52,11 @@ from quorate_broker.cli.grammar import global_options, index
         ("topics trim orders --time 1h", "did you mean --to?"),
         ("topics describe orders --time -1", "For the offset at a time"),
         ("consume orders -p 0,1", "-p 0 -p 1"),
+        ("topics trim orders --time -2", "did you mean --to start?"),
+        ("groups reset billing --time=-1", "did you mean --to end?"),
+        ("consume orders --time 1767225600000", "did you mean --from @1767225600000?"),
+        ("consume orders -X isolation.level=read_committed", "Omit -X isolation.level"),
+        ("consume orders -X isolation.level=read_uncommitted", "mean --read-uncommitted?"),
         ("groups list --states empty", "did you mean --state?"),
         ("topics list -r 'a.*'", "Write the pattern without -r"),
         ("topics delete -r a", "write --match"),
@@ -74,6 +79,16 @@ def test_a_mistake_gets_a_suggestion(quorate, line: str, advice: str) -> None:
 )
 def test_nothing_is_suggested_without_a_likeness(quorate, line: str) -> None:
     assert "you mean" not in quorate(line, 2)
+
+
+@pytest.mark.parametrize("command", ["", "-L", "status", "topics list", "consume orders", "topcis"])
+@pytest.mark.parametrize(
+    "option",
+    ["-X pass=s3cret", "-Xsasl.password=s3cret", "--password=s3cret", "--password s3cret"],
+)
+def test_a_usage_error_does_not_repeat_a_password(quorate, command: str, option: str) -> None:
+    for line in (f"{command} {option}", f"{option} {command}"):
+        assert "s3cret" not in quorate(line, 2)
 
 
 def test_only_commands_and_options_that_exist_are_suggested() -> None:

@@ -65,14 +65,11 @@ def advise(command: str, flag: str, value: str, known: Collection[str]) -> str:
     if flag in known:
         return _advise_on_value(command, flag, value, known)
     if flag in ("-X", "--config-opt", "--command-property"):
-        return _advise_on_property(flag, value.partition("=")[0], known)
+        return _advise_on_property(flag, value, known)
     if flag in ("-f", "--format"):
         return _advise_on_format(command, flag, value)
-    if flag in _TIMES and command.startswith("topics") and "--to" not in known:
-        return (
-            "`quorate topics describe TOPIC` shows the first and the last offsets. "
-            f"For the offset at a time, run `quorate {OFFSET_AT_TIME}`."
-        )
+    if flag in _TIMES:
+        return _advise_on_time(command, flag, value, known)
     if flag in _SECTIONS.get(command, "").split():
         return f"Omit {flag}: the command prints all sections. `-o json` has them as fields."
     if flag in ("-r", "--regex", "--match") and command in ("topics list", "groups list"):
@@ -86,14 +83,29 @@ def advise(command: str, flag: str, value: str, known: Collection[str]) -> str:
     return ""
 
 
-def _advise_on_property(flag: str, name: str, known: Collection[str]) -> str:
+def _advise_on_property(flag: str, setting: str, known: Collection[str]) -> str:
     """The value is not repeated, because it may be a password."""
+    name = setting.partition("=")[0]
+    if setting == "isolation.level=read_committed":
+        return f"Omit {flag} {name}: by default, only committed records are read."
     meant = next((ours for theirs, ours in PROPERTIES.items() if name in theirs.split()), "")
     if meant and meant.split()[0] in known:
         return f"Instead of {flag} {name}, did you mean {meant}?"
     if name.startswith(("security.", "ssl.", "sasl.", "enable.ssl.")):
         return f"Instead of {flag} {name}, put the setting into a file for --client-config FILE."
     return f"There is no {flag}. --client-config FILE reads a client's connection settings."
+
+
+def _advise_on_time(command: str, flag: str, value: str, known: Collection[str]) -> str:
+    """Kafka's tools take milliseconds, -2 and -1, which as positions would all be offsets."""
+    if command.startswith("topics") and "--to" not in known:
+        return (
+            "`quorate topics describe TOPIC` shows the first and the last offsets. "
+            f"For the offset at a time, run `quorate {OFFSET_AT_TIME}`."
+        )
+    position = f"@{value}" if value.isdecimal() else {"-2": "start", "-1": "end"}.get(value)
+    meant = next((one for one in ("--from", "--to") if one in known), None)
+    return f"Instead of {flag}, did you mean {meant} {position}?" if meant and position else ""
 
 
 def _advise_on_format(command: str, flag: str, value: str) -> str:

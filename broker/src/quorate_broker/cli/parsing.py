@@ -31,8 +31,20 @@ class _Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         for_usage = f"Run `{self.prog} --help` for the usage."
+        message = _omit_values(message)
         output.note(f"{self.prog}: {message}", *filter(None, self.advise()), for_usage)
         sys.exit(EXIT_USAGE)
+
+
+def _omit_values(message: str) -> str:
+    """argparse repeats the value of an unknown option, which may be a password."""
+    from quorate_broker.cli import suggestions
+
+    problem, _, words = message.partition(": ")
+    flags = suggestions.find_unknown_options(words.split(), known=())
+    if problem != "unrecognized arguments" or not flags:
+        return message
+    return f"{problem}: {' '.join(flags)}"
 
 
 def split(words: Sequence[str]) -> tuple[str, list[str]]:

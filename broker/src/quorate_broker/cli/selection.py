@@ -40,7 +40,8 @@ def matches(name: str, patterns: Sequence[str]) -> bool:
 def explain_no_match(noun: str, patterns: Sequence[str]) -> str:
     return (
         f"{noun} matches {' or '.join(map(repr, patterns))}. "
-        "A pattern is not a regular expression: * stands for any text, and ? for one character"
+        "A pattern is not a regular expression: * stands for any text, ? for one character, "
+        "and [abc] for one of these characters"
     )
 
 

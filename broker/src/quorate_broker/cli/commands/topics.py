@@ -16,10 +16,11 @@ from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.core.metadata.topics.topic_names import Collisions
 from quorate_broker.core.wire.messages import describe_configs
 from quorate_broker.core.wire.messages.metadata import MetadataResponsePartition
 from quorate_broker.interfaces.client import topic_plans
-from quorate_broker.shared.errors import ErrorCode
+from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.text import counted
 
 POLL_S = 0.5
@@ -143,6 +144,7 @@ def read_settings(kafka: Kafka, name: str, everything: bool) -> list[Json] | Non
 def create(session: Session, chosen: Namespace) -> None:
     kafka = session.kafka
     selected = selection.of_names(chosen.topics)
+    _refuse_collisions(selected.names)
     wanted = chosen.partitions, chosen.replicas, chosen.set, chosen.if_not_exists
     creators = {
         name: topic_plans.Creator(kafka.gateway, topic_plans.Creation(name, *wanted))
@@ -159,6 +161,19 @@ def create(session: Session, chosen: Namespace) -> None:
         for name, done in zip(selected.names, outcomes, strict=True)
     ]
     output.show(chosen, selected.shape(results), [line for one in outcomes for line in one.lines])
+
+
+def _refuse_collisions(names: Sequence[str]) -> None:
+    """The brokers check each name only against the topics that exist already."""
+    collisions = Collisions(names)
+    for name in names:
+        try:
+            collisions.check(name)
+        except KafkaError:
+            raise CommandError(
+                f"{name!r} differs from another of these names only in '.' and '_', which "
+                "brokers refuse: rename one of them"
+            ) from None
 
 
 def alter(session: Session, chosen: Namespace) -> None:
