@@ -111,7 +111,7 @@ class TestBrokers:
         assert described(node).controller_id == -1
 
     def test_librdkafka_gets_a_controller_during_an_election(self) -> None:
-        """It would not ask again, unless the broker is cut off and closes the connection."""
+        """librdkafka asks again only after an isolated broker has closed the connection."""
         node = StubNode(brokers=3)
         node.controller_id = -1
 
