@@ -27,7 +27,7 @@ import sys
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from quorate_broker.cli import local_broker
+from quorate_broker.cli import local_broker, usage_errors
 from quorate_broker.cli.grammar.broker import CONTAINER_DATA, CONTAINER_DEFAULTS, OPTIONS
 from quorate_broker.cli.kafka_image import files as image_files
 from quorate_broker.cli.printing import prepare_output, printing
@@ -376,14 +376,13 @@ COMMANDS: dict[str, Callable[[argparse.Namespace], None]] = {
 """Each command's function, whose docstring is its help."""
 
 
-class _Parser(argparse.ArgumentParser):
+class _Parser(usage_errors.Parser):
     """Suggests the right word after a typo. The parser of each command has this class, too."""
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         self._words: Sequence[str] = args
         chosen, unknown = super().parse_known_args(args, namespace)
-        if unknown:
-            self.error(f"unrecognized arguments: {' '.join(unknown)}")
+        self.refuse(unknown)
         return chosen, unknown
 
     def error(self, message: str) -> NoReturn:
@@ -391,6 +390,8 @@ class _Parser(argparse.ArgumentParser):
 
         known = self._option_string_actions
         unknown = suggestions.find_unknown_options(self._words, known)
+        if "invalid choice" in message and unknown and unknown[0] == self._words[0]:
+            self.refuse(unknown)  # argparse has taken the option's value for a command
         lines = [message, *(suggestions.advise_on_option(flag, known) for flag in unknown)]
         words = [*self.prog.split()[1:], *self._words]
         if "COMMAND: invalid choice" in message and (meant := _find_command(words)):

@@ -13,14 +13,14 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any, NoReturn
 
-from quorate_broker.cli import output, values
+from quorate_broker.cli import output, usage_errors, values
 from quorate_broker.cli.grammar import global_options, index, table
 from quorate_broker.cli.version import Version
 
 EXIT_USAGE = 2
 
 
-class _Parser(argparse.ArgumentParser):
+class _Parser(usage_errors.Parser):
     advise: Callable[[], list[str]] = list
     """Returns suggestions after an error."""
 
@@ -31,20 +31,8 @@ class _Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         for_usage = f"Run `{self.prog} --help` for the usage."
-        message = _omit_values(message)
         output.note(f"{self.prog}: {message}", *filter(None, self.advise()), for_usage)
         sys.exit(EXIT_USAGE)
-
-
-def _omit_values(message: str) -> str:
-    """argparse repeats the value of an unknown option, which may be a password."""
-    from quorate_broker.cli import suggestions
-
-    problem, _, words = message.partition(": ")
-    flags = suggestions.find_unknown_options(words.split(), known=())
-    if problem != "unrecognized arguments" or not flags:
-        return message
-    return f"{problem}: {' '.join(flags)}"
 
 
 def split(words: Sequence[str]) -> tuple[str, list[str]]:

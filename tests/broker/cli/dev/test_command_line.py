@@ -19,7 +19,7 @@ from quorate_broker.cli import dev
     [
         (["dev", "--nodes", "100"], "100 is not a number from 1 to 99"),
         (["run", "--role", "king"], "invalid choice: 'king'"),
-        (["run", "--conf", "x"], "unrecognized arguments: --conf x"),
+        (["run", "--conf", "x"], "unrecognized arguments: --conf\n"),
         ([], "required: COMMAND"),
     ],
 )
@@ -30,6 +30,16 @@ def test_an_invalid_argument_has_a_message(
         main(arguments)
     assert ended.value.code == EXIT_CONFIG
     assert sentence in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("command", ["", "run", "dev", "config", "config check", "inspect data"])
+@pytest.mark.parametrize("option", ["-Xpass=s3cret", "--password=s3cret", "--password s3cret"])
+def test_a_usage_error_does_not_repeat_a_password(command, option, capsys) -> None:
+    for line in (f"{command} {option}", f"{option} {command}"):
+        with pytest.raises(SystemExit) as ended:
+            main(line.split())
+        assert ended.value.code == EXIT_CONFIG
+        assert "s3cret" not in capsys.readouterr().err
 
 
 def options_of_dev(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> dev.Options:

@@ -193,3 +193,9 @@ def test_a_password_on_a_line_of_its_own_is_not_shown_as_a_name(tmp_path):
         startup.translate(str(path), (), kept)
     assert "save the file as UTF-8" in str(refused.value)
     assert "geheim" not in str(refused.value)
+
+
+def test_a_usage_error_of_a_tool_does_not_repeat_a_password(capsys):
+    with pytest.raises(SystemExit):
+        tools.run("kafka-topics", ["--bootstrap-server", "a:1", "--list", "--password", "s3cret"])
+    assert capsys.readouterr().err.endswith("unrecognized arguments: --password\n")

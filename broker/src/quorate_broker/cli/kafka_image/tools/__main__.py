@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import argparse
 import importlib
 import re
 import signal
 import sys
 from collections.abc import Sequence
 
-from quorate_broker.cli import output
+from quorate_broker.cli import output, usage_errors
 from quorate_broker.cli.printing import printing
 from quorate_broker.cli.version import Version
 
@@ -36,7 +35,7 @@ FUNCTIONS = {
 def run(name: str, words: Sequence[str]) -> int:
     """Return the exit code. Raises SystemExit for --help and usage errors."""
     module, _, function = FUNCTIONS[name].partition(":")
-    parser = argparse.ArgumentParser(name, description=f"Quorate's substitute for {name}.")
+    parser = usage_errors.Parser(name, description=f"Quorate's substitute for {name}.")
     if name.startswith("kafka-"):  # Kafka's tools also accept a long option with one hyphen
         words = [re.sub(r"^(?=-[a-z][a-z.-]{3,}(=|$))", "-", one) for one in words]
         parser.add_argument("--version", action=Version, nargs=0)
