@@ -45,13 +45,14 @@ def reopen(disk: SimDisk) -> Log:
     return Log.open(disk, PATH, SETTINGS, 0)
 
 
+def index_entry(offset: int, raft_index: int, position: int) -> bytes:
+    """An entry of an index file, with a checksum that holds."""
+    fields = struct.pack(">qqqqI", offset, raft_index, -1, position, 0)
+    return fields + struct.pack(">I", crc32c(fields))
+
+
 def index_of(*positions: int) -> bytes:
-    """An index file with entries of these positions, each with a checksum that holds."""
-    data = b""
-    for number, position in enumerate(positions):
-        fields = struct.pack(">qqqqI", number, number, -1, position, 0)
-        data += fields + struct.pack(">I", crc32c(fields))
-    return data
+    return b"".join(index_entry(number, number, at) for number, at in enumerate(positions))
 
 
 def test_an_index_whose_positions_do_not_rise_is_built_again() -> None:
@@ -71,6 +72,20 @@ def test_an_index_that_leads_behind_the_segment_is_corruption_and_no_endless_wal
     with pytest.raises(CorruptLogError, match="leads past"):
         list(log.walk(0, 100))
     assert log.corrupt is not None
+    log.close()
+
+
+@pytest.mark.parametrize(("offset", "raft_index"), [(0, -(2**63)), (2**63 - 1, -1), (-5, 0)])
+def test_an_index_with_impossible_numbers_is_built_again(offset: int, raft_index: int) -> None:
+    """The reader passed the extension an offset that has more than 64 bits."""
+    disk = disk_with_a_log()
+    name = f"{0:020d}.qindex"
+    count = len(disk.content(f"{PATH}/{name}")) // 40
+    data = b"".join(index_entry(offset, raft_index, at) for at in range(count))
+    replace_file(disk, PATH, name, data)
+    log = reopen(disk)
+    assert [index for index, _, _ in log.walk(0, 100)] == list(range(9))
+    assert log.corrupt is None
     log.close()
 
 

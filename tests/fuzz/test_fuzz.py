@@ -49,7 +49,8 @@ def fuzz(targets: Sequence[str], folder: pathlib.Path, *options: str) -> None:
     )
     broken = {path.name: path.read_bytes() for path in folder.glob("*-*") if path.is_file()}
     shutil.rmtree(learnt)
-    text = (done.stdout + done.stderr).decode(errors="replace")
+    # The traceback is in stdout, and stderr has a line for each instrumented module.
+    text = (done.stderr + done.stdout).decode(errors="replace")
     assert done.returncode == 0, f"{broken}\n{text[-4_000:]}"
     assert not broken
 

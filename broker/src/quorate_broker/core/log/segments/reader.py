@@ -17,7 +17,7 @@ from typing import NamedTuple
 from quorate_broker.core.log.disk import Buffer
 from quorate_broker.core.log.errors import CorruptLogError
 from quorate_broker.core.log.segments.entries import Entry
-from quorate_broker.core.log.segments.index import BatchLocation, SparseIndex
+from quorate_broker.core.log.segments.index import BatchLocation, DamagedIndexError, SparseIndex
 from quorate_broker.core.log.segments.layout import Segment
 from quorate_broker.core.log.segments.terms import TermTable
 from quorate_broker.core.wire import batch, ranges
@@ -87,7 +87,15 @@ class SegmentReader:
         """The number of the next index entry."""
         if index is not None and from_index >= 0:
             self.due = index.floor_of_index(from_index) + 1
-            self.place = index.entry(self.due - 1).place if self.due else self.place
+            if self.due:
+                self._jump(index.entry(self.due - 1).place)
+
+    def _jump(self, place: BatchLocation) -> None:
+        """Each offset takes one Raft index, so an index entry cannot pass more offsets than
+        indexes, even if its checksum is right."""
+        if not 0 <= place.offset - self.place.offset <= place.index - self.place.index:
+            raise DamagedIndexError(f"{place} cannot follow {self.place}")
+        self.place = place
 
     def read(self, max_bytes: int) -> list[Entry]:
         """Returns the next entries that fit into `max_bytes`. The result has at least one batch,
