@@ -169,6 +169,8 @@ class _Handlers:
 
     async def _store(self, request: Request, spec: MirrorSpec) -> MirrorStatus:
         mirrors = await self._mirrors()
+        # The body's subclasses would never be equal to the classes of a stored spec.
+        spec = msgspec.convert(msgspec.to_builtins(spec), MirrorSpec)
         status = await mirrors.put(request.path_params["name"], spec)
         _audit(request, f"set the spec of mirror {status.name!r}", (status.source, status.spec))
         return status

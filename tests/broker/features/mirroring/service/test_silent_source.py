@@ -41,3 +41,14 @@ async def test_the_lag_is_unknown_and_every_broker_warns_until_the_source_is_not
     await until(lambda: count_warning_brokers(target) == len(target.machines), within_s=120)
     await link.promote("t", force=True)
     await until(lambda: count_warning_brokers(target) == 0, within_s=120)
+
+
+@on_two_clusters(target=3)
+async def test_every_broker_changes_a_mirror_whose_source_is_dead(source: Site, target: Site):
+    """The operator stores its revision in this way after a forced promotion."""
+    link = await Link(source, target).create()
+    source.kill()
+    for node_id in (1, 2, 3):
+        response = await target.request("PATCH", link.path, {"revision": str(node_id)}, node_id)
+        assert response.is_success, response.text
+        assert response.json()["revision"] == str(node_id)
