@@ -1,6 +1,7 @@
 """A Kubernetes with IPv6 beside IPv4: clients that know one of them alone are served by either."""
 
-from collections.abc import Iterator
+import functools
+from collections.abc import Callable, Iterator
 
 import pytest
 
@@ -8,6 +9,7 @@ from quorate_testbed import cluster as clusters
 from quorate_testbed import install, kube, paths
 from quorate_testbed.local import provider
 from quorate_testbed.polling import eventually
+from quorate_testbed.shell import CommandError
 
 RESOURCE = "open"
 EXAMPLE = paths.REPOSITORY / "examples" / "securing/0-open.yaml"
@@ -28,6 +30,15 @@ def kubectl(monkeypatch: pytest.MonkeyPatch) -> Iterator[kube.Kubectl]:
         clusters.connect(name).delete()
 
 
+def is_reachable(kcat: Callable[..., str]) -> bool:
+    """kube-proxy may see the ready brokers later than the operator, and kcat does not retry."""
+    try:
+        kcat("-L")
+    except CommandError:
+        return False
+    return True
+
+
 @pytest.mark.full
 def test_brokers_are_reached_by_ipv4_alone_and_by_ipv6_alone(kubectl: kube.Kubectl) -> None:
     kubectl.apply_text(EXAMPLE.read_text())
@@ -40,6 +51,8 @@ def test_brokers_are_reached_by_ipv4_alone_and_by_ipv6_alone(kubectl: kube.Kubec
         assert found["spec"]["ipFamilies"] == ["IPv4", "IPv6"], service
     for family in ("v4", "v6"):
         words = ("kcat", "-X", f"broker.address.family={family}", "-b", BOOTSTRAP, "-t", family)
-        client.run(*words, "-P", stdin=f"by {family}\n")
-        read = eventually(lambda words=words: client.run(*words, "-C", "-e", "-q"), deadline_s=30)
+        kcat = functools.partial(client.run, *words)
+        eventually(functools.partial(is_reachable, kcat), deadline_s=30, what="a connection")
+        kcat("-P", stdin=f"by {family}\n")
+        read = eventually(functools.partial(kcat, "-C", "-e", "-q"), deadline_s=30)
         assert read == f"by {family}\n"

@@ -264,6 +264,7 @@ def test_a_release_with_racks_and_an_object_store_moves_and_is_reverted_in_git(
         kubectl.apply(secret | {"stringData": dict(s3_server.KEYS)})
         values = {
             "storage": {"size": "256Mi"},
+            "listeners": cluster.manifest()["spec"]["listeners"],
             "rack": {"topologyKey": ZONE},
             "scaling": {"keepAddresses": "10s"},
             "objectStore": {
