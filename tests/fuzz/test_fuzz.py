@@ -40,6 +40,7 @@ def fuzz(targets: Sequence[str], folder: pathlib.Path, *options: str) -> None:
         (learnt / target.partition("=")[0]).mkdir(parents=True)
     command = [sys.executable, "-m", "quorate_testkit.broker.fuzzing", ",".join(targets)]
     limits = ("-timeout=60", "-rss_limit_mb=1024", "-max_len=2048", "-verbosity=0")
+    limits += ("-report_slow_units=60",)  # such a report is a file too, and fails the run
     done = subprocess.run(
         [*command, f"{learnt}/{{}}", f"{CORPUS}/{{}}", *limits, *options],
         capture_output=True,
