@@ -16,6 +16,8 @@ from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.errors import CorruptLogError, DataDirError, JournalError
 from quorate_broker.core.log.log import Log, LogSettings
 from quorate_broker.core.log.segments.index import IndexTail, SparseIndex
+from quorate_broker.core.security.plain import PlainServer
+from quorate_broker.core.security.sasl import AuthenticationFailed
 from quorate_broker.core.wire import batch
 from quorate_broker.features.tiering.rules import objects
 from quorate_broker.runtime.settings import config_cache
@@ -145,6 +147,11 @@ def test_cached_settings_of_a_hundred_thousand_brackets_are_ignored() -> None:
     disk.mkdirs(PATH)
     replace_file(disk, PATH, config_cache.NAME, b'{"more":' + b"[" * 100_000)
     assert config_cache.read(disk, PATH, "a cluster") == config.ClusterConfig()
+
+
+def test_a_name_that_saslprep_leaves_empty_is_refused() -> None:
+    with pytest.raises(AuthenticationFailed, match="invalid characters"):
+        PlainServer().evaluate("\0\N{SOFT HYPHEN}\0password".encode())
 
 
 def test_an_endless_object_identifier_in_a_certificate_is_refused() -> None:

@@ -25,7 +25,8 @@ _PROHIBITED = (
 
 
 def prepare(text: str) -> str:
-    """Normalize `text` with SASLprep. Raises ValueError if it has a prohibited character.
+    """Normalize `text` with SASLprep. Raises ValueError if it has a prohibited character, or
+    only characters that SASLprep removes.
 
     Code points that are unassigned in Unicode 3.2 are allowed, as RFC 3454, section 7, permits for
     queries.
@@ -37,6 +38,8 @@ def prepare(text: str) -> str:
         for char in text
         if not stringprep.in_table_b1(char)
     )
+    if not mapped:
+        raise ValueError("all characters are invisible")
     prepared = unicodedata.normalize("NFKC", mapped)
     for char in prepared:
         if any(prohibits(char) for prohibits in _PROHIBITED):
