@@ -1,11 +1,15 @@
 """Brokers that differ from the spec are reported in the status until they no longer do."""
 
+import datetime
 from collections.abc import Iterator
 
 import pytest
 
+from quorate_operator.certificates import issuing
+from quorate_operator.manifests import secrets
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import BrokerCluster, Json
+from quorate_testkit.operator import certificates
 
 STRAY, STRAY_ID = "stray-8", 9
 
@@ -44,6 +48,24 @@ def test_a_setting_changed_on_one_broker_alone_is_reported_as_drift_until_it_is_
     eventually(lambda: has_no_drift(three), what="no more drift")
 
 
+def certify_stray(three: BrokerCluster) -> Json:
+    """Returns the brokers' Secret with one more certificate, without which no broker can join."""
+    files, ca = (
+        secrets.read(three.kubectl.get("secret", f"{three.name}-{name}") or {}).files
+        for name in ("broker-certificates", "brokers-ca")
+    )
+    uri = f"quorate://{three.name}.{three.kubectl.namespace}/brokers/{STRAY_ID}"
+    subject = issuing.Subject(STRAY, uris=frozenset({uri}), is_server=True, is_client=True)
+    authority, now = (
+        issuing.KeyPair(ca["ca.crt"], ca["ca.key"]),
+        datetime.datetime.now(datetime.UTC),
+    )
+    pair = issuing.issue(authority, subject, now, certificates.seeded())
+    own = {f"broker-{STRAY_ID}.crt": pair.certificate, f"broker-{STRAY_ID}.key": pair.key}
+    data = secrets.encode({**files, **own})
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": STRAY}, "data": data}
+
+
 @pytest.fixture
 def stray(three: BrokerCluster) -> Iterator[str]:
     """A pod that is in no spec, with the image and the settings of one of the three brokers."""
@@ -56,9 +78,12 @@ def stray(three: BrokerCluster) -> Iterator[str]:
         if volume["name"] == "data":
             del volume["persistentVolumeClaim"]
             volume["emptyDir"] = {}
+        elif volume["name"] == "tls":
+            volume["secret"]["secretName"] = STRAY
     spec |= {"hostname": STRAY, "subdomain": f"{three.name}-brokers", "enableServiceLinks": False}
     labels = {"quorate.dev/cluster": three.name, "quorate.dev/role": "broker"}
     metadata = {"name": STRAY, "labels": labels}
+    three.kubectl.apply(certify_stray(three))
     try:
         three.kubectl.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
         yield STRAY

@@ -21,7 +21,9 @@ def run(three: BrokerCluster, command: str, where: Path) -> str:
 def test_the_commands_of_the_troubleshooting_guide_work_as_they_stand(
     three: BrokerCluster, tmp_path: Path
 ) -> None:
-    said = {line: run(three, line, tmp_path) for line in pages.commands("troubleshoot")}
+    """`test_retired.py` runs the other commands, which need a damaged log."""
+    lines = [line for line in pages.commands("troubleshoot") if line.startswith("kubectl ")]
+    said = {line: run(three, line, tmp_path) for line in lines}
     assert f"{three.name} is healthy." in said["kubectl quorate explain quickstart"]
     assert "No operator" not in said["kubectl quorate status quickstart"]
     assert (tmp_path / f"{three.name}-bundle.tar.gz").exists()

@@ -122,7 +122,7 @@ def test_three_brokers_become_five_and_three_again_under_load(
     with three.load("five") as load:
         for count in (5, 3):
             began = time.monotonic()
-            three.apply(replicas=count, storage=keep_nothing)
+            three.apply(replicas=count, storage=keep_nothing, scaling={"keepAddresses": "10s"})
             eventually(lambda count=count: members(count), deadline_s=SCALED_S, what=f"{count}")
             figure(f"to_{count}_s", time.monotonic() - began)
             if count == 5:
