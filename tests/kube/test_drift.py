@@ -101,7 +101,7 @@ def test_a_broker_that_is_not_in_the_spec_is_reported_and_decommissioned(
     assert f"broker {STRAY_ID} is a member" in eventually(notes, deadline_s=60, what="reported")[0]
 
     def refused() -> bool:
-        return f"broker {STRAY_ID} was decommissioned" in three.kubectl("logs", stray)
+        return f"broker {STRAY_ID} was decommissioned" in three.kubectl("logs", stray).lower()
 
     def as_it_was() -> bool:
         members = three.admin(three.status()["leader"]["nodeId"], "/v1/brokers")
